@@ -300,6 +300,7 @@ async fn launch_server(
     // A server that replaces an earlier cluster expects a restore.
     let data::DataDirectory { id, wal, copied, lock } = data;
     let cluster = ClusterIdStore::open(world, &dir, id).await?.supporting(config.supported_version);
+    // Backups beside a server without a cluster are those of an earlier one.
     let is_beside_backups = cluster.id().is_none() && backup::dir_with_backups(world, &config).await.is_some();
     let replaces_cluster = config.await_restore || is_beside_backups || consul::has_run_in(world, &dir).await;
     let cluster = cluster.expecting_restore(replaces_cluster);
@@ -326,7 +327,7 @@ async fn launch_server(
     let data = (&*dir, wal, copied);
     let server = Box::pin(bound.start(world, &config, &identity, nodes, data, (open_checkpoint, observers))).await?;
     if let Some(host) = &host {
-        // Raft publishes only the views after its first.
+        // Raft tells its observers only of the views after its first, so hand over the first one here.
         host.observer().published(&server.raft.view(), None);
     }
 
@@ -373,11 +374,13 @@ fn pool(world: &World, config: &Config, pool: Pool) -> Result<World> {
     started.map_err(|error| Error::io("cannot start the threads of performance.worker_threads", &error))
 }
 
-/// Starts the rest on the workers, so that its sockets belong to them. Clients are served once the caller has the node, so
-/// a client that gets a response can also stop it in order.
+/// Starts the agent and the protocols on the workers, so that their sockets belong to those threads. Clients are served
+/// only once the caller has the node, so a client that gets a response can also stop the node in order.
 async fn serve_on(world: &World, workers: World, config: Config, joined: JoinedNode) -> Result<Node> {
     let (open, opened) = watch::channel(());
     let started = workers.run(Box::pin(protocols::start(workers.clone(), config, joined, opened))).await;
+    // Dropping `open` lets the ports accept. A task of this thread does that, so it happens after this function
+    // returns.
     world.spawn(async move { drop(open) });
     let mut node = started.map_err(|lost| Error::Bug(format!("starting: {lost}")))??;
     let budgets = node.context.budgets.clone();
@@ -564,6 +567,7 @@ impl Node {
     /// # Errors
     /// [`Error::Operator`] with the mistake. Then nothing has changed.
     pub async fn reload(&self, config: &Config) -> Result<()> {
+        // Read and check everything first, so that a mistake changes nothing.
         let watches = watches::read(&config.watches)?;
         let mut current = self.config.lock().await;
         let certificates = self.protection.read(config).await?;
@@ -572,6 +576,7 @@ impl Node {
         for protocol in &self.protocols {
             reloads.push(protocol.prepare_reload(config).await?);
         }
+        // The agent can still refuse its definitions, so it is the first to change.
         self.agent.reload(defined).await.map_err(|refused| Error::Operator(refused.text().into()))?;
         self.protection.renew(certificates)?;
         reloads.into_iter().try_for_each(|reload| reload())?;
@@ -592,7 +597,7 @@ impl Node {
             None => Ok(()),
         };
         if left.is_ok() {
-            // Otherwise it would register its services again when the leader removes them.
+            // Stop the agent first, or it would register its services again when the leader removes them.
             self.agent.shutdown().await;
             let pools: Vec<Gossip> =
                 self.gossip.clone().into_iter().chain(self.wan.as_ref().and_then(Wan::pool)).collect();
@@ -605,16 +610,19 @@ impl Node {
     pub async fn shutdown(self) {
         drop((self.watches, self.exec, self.auto_encrypt, self.renewal, self.successor, self.backups));
         drop((self.monitor, self.backstop));
-        // This comes first, while clients are still served. Their requests go to the next leader.
+        // The agent stops and the leader steps down while clients are still served. Their requests go to the next
+        // leader.
         self.agent.shutdown().await;
         if let Some(server) = &self.server {
             server.raft.step_down().await;
         }
+        // Tell the protocols to stop, and wait for their open requests. DNS serves on until the others have finished.
         drop(self.stop);
         let (last, first): (Vec<_>, Vec<_>) = self.protocols.into_iter().partition(|protocol| protocol.stops_last());
         for protocols in [first, last] {
             join_all(protocols.into_iter().map(ProtocolServer::shutdown)).await;
         }
+        // A client agent stores how far it has seen the cluster's history, to notice a rollback after its restart.
         if let DataBackend::Client(forwarder) = &self.context.backend {
             forwarder.store_point().await;
         }

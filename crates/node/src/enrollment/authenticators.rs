@@ -62,7 +62,7 @@ impl PortAuthenticators {
         self.change(|inner| inner.wan = Some(authenticator))
     }
 
-    /// Gossip trusts no CA, so without a roll it could verify no host's certificate.
+    /// Makes a change, and then gives each port's authenticator this host's certificate and trust store.
     fn change(&self, change: impl FnOnce(&mut AuthenticatorsInner)) -> Result<()> {
         let mut inner = self.inner.locked();
         change(&mut inner);
@@ -72,19 +72,22 @@ impl PortAuthenticators {
         if let Some(authenticator) = &inner.wan {
             authenticator.set_host(&self.world, &self.hosts.for_wan(), &inner.presented.certificate)?;
         }
+        // `ports` is `[server, gossip]`. Gossip trusts no CA, so it is left out until a roll lets it verify hosts.
         let mut authenticators = inner.ports.iter().flatten().take(if self.hosts.roll().is_some() { 2 } else { 1 });
         authenticators.try_for_each(|authenticator| {
             authenticator.set_host(&self.world, &self.hosts, &inner.presented.certificate)
         })
     }
 
-    /// All ports use the host's key from its enrollment on, so that the start of the roll ends no connection of a host.
+    /// The end of `change` for a host that had its data before its join token. All ports use the host's key from its
+    /// enrollment on, so that the start of the roll ends no connection of a host.
     fn apply_in_place(&self, inner: &AuthenticatorsInner, in_place: &InPlace) -> Result<()> {
         let has_roll = self.hosts.roll().is_some();
         if !has_roll && in_place.ca.is_none() {
             return Ok(());
         }
         let (lan, wan) = (&self.hosts, &self.hosts.for_wan());
+        // Each port with its trust store, and whether it connects only to servers.
         let ports = inner.ports.iter().flat_map(|[server, gossip]| [(server, lan, true), (gossip, lan, false)]);
         for (authenticator, hosts, expects_servers) in
             ports.chain(inner.wan.iter().map(|authenticator| (authenticator, wan, true)))

@@ -15,7 +15,8 @@ pub(crate) fn server_name(datacenter: &str) -> String {
     format!("server.{datacenter}.consul")
 }
 
-/// What every host gets. A host chooses its node name, so that must yield no name of a server or of a user.
+/// The names and addresses in the certificate of every host. A host chooses its node name, so that must yield no name
+/// of a server or of a user.
 pub(super) fn common_names(identity: &HostIdentity, domain: &str, address: Option<IpAddr>) -> Wanted {
     let HostIdentity { name, datacenter, .. } = identity;
     let names = ["localhost".into(), format!("{name}.node.{domain}"), format!("{name}.node.{datacenter}.{domain}")];

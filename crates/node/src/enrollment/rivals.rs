@@ -78,13 +78,15 @@ pub(super) async fn handle(
     Ok(DatacenterResponse::Met(MeetResponse { cluster, recovered_at: roll.recovered_at, is_drill, yields }))
 }
 
-/// Whether this original yields, after it has heard its successor.
+/// Decides whether this original yields to the successor that has made the claim, and stores a yes in the log. A
+/// cluster that *yields* grants no more locks.
 async fn consider(store: &Store, claim: &SuccessorClaim) -> Result<bool> {
     // This server may lag behind an operator's acceptance, or behind the end of the outage.
     let state = store.confirmed_state().await?;
     if state.rival().is_some() {
         return Ok(true);
     }
+    // The time of the declaration, by this cluster's clock.
     let declared = store.raft().time().0.saturating_sub(claim.age);
     if claim.yields || state.cluster_version() < rivalry::FIRST_VERSION || !state.yields_to_declaration(declared) {
         report_other_cluster(store, claim.cluster, "was declared the successor of this one");
@@ -164,13 +166,15 @@ impl OriginalClusterClient {
     }
 }
 
-/// The response of a cluster that grants locks. One of its servers may have responded before another one has decided.
+/// The response of a cluster that grants locks. A cluster does not if any of its servers says that it yields, because
+/// another one may have responded before that decision.
 fn serving(responses: &[(SocketAddr, MeetResponse)]) -> Option<(SocketAddr, MeetResponse)> {
     let yields = |cluster: Uuid| responses.iter().any(|(_, stance)| stance.cluster == cluster && stance.yields);
     responses.iter().copied().find(|(_, stance)| !yields(stance.cluster))
 }
 
-/// The duty of a declared successor.
+/// The duty of a declared successor: sends its claim to the servers of the original, and yields if the original does
+/// not.
 struct SuccessorClaimDuty<'a> {
     rivals: &'a OriginalClusterClient,
     gossip: &'a Gossip,
@@ -225,7 +229,7 @@ fn live_agents(members: &[GossipMember]) -> impl Iterator<Item = Uuid> {
         .map(|member| member.id)
 }
 
-/// The duty of a cluster that yields.
+/// The duty of a cluster that yields: ends its sessions, and keeps its locks withheld until operators choose a cluster.
 struct YieldDuty<'a>(&'a Store, &'a Gossip);
 
 #[async_trait]
@@ -243,7 +247,8 @@ impl LeaderDuty for YieldDuty<'_> {
         let cause = format!("this cluster has met the cluster {}, and withholds all locks", rival.cluster);
         store.world().problems().report(ProblemKind::TwoClusters, &store.identity().datacenter, cause);
 
-        // The other cluster grants the locks that are held here, so their sessions end.
+        // The other cluster grants the locks that are held here, so their sessions end. That begins a new epoch, so it
+        // happens only once.
         if state.epoch() == rival.epoch {
             return store.start_again().await;
         }

@@ -68,6 +68,7 @@ impl SuccessorAnnouncer {
             missing_agents(state, &members).filter_map(|address| Some(SocketAddr::new(address.parse().ok()?, port)));
         let mut missing = BTreeSet::from_iter(listed.chain(row.remembered.lan.iter().filter_map(|it| it.parse().ok())));
         missing.retain(|address| !alive.contains(address));
+        // Take the next batch behind the cursor. A short batch is the last one, and the next step begins at the start.
         let later = missing.iter().copied().filter(|address| self.cursor < Some(*address));
         let hosts = Vec::from_iter(later.take(limits::SUCCESSOR_CALLS));
         self.cursor = if hosts.len() == limits::SUCCESSOR_CALLS { hosts.last().copied() } else { None };

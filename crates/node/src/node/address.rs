@@ -51,7 +51,7 @@ pub(super) async fn choose(world: &World, config: &Config) -> Result<IpAddr> {
     }
 }
 
-/// The refusal of [`choose`], without its wait. A network can still come up.
+/// Fails if `choose` would refuse at once. A missing network is no error, because it can still come up.
 pub(super) async fn check(world: &World, config: &Config) -> Result<()> {
     match choice(world, config).await? {
         AddressChoice::Use(_) | AddressChoice::Wait(_) => Ok(()),
@@ -82,6 +82,7 @@ pub(super) async fn store(world: &World, config: &Config, address: IpAddr) {
     }
 }
 
+/// Gathers the machine's addresses, the last choice and the known peers, and lets `choose_address` decide.
 async fn choice(world: &World, config: &Config) -> Result<AddressChoice> {
     let interfaces = world.net.interfaces().map_err(|e| Error::io("cannot list this machine's addresses", &e))?;
     let (mut previous, mut peers) = (None, Vec::new());

@@ -68,6 +68,7 @@ pub(super) async fn handle(
         }
         let ((root, signer), world) = (authority::signer(&current)?, &store.raft().world_with_cluster_time());
         admit_roots(store, authenticator)?;
+        // The node name in a SPIFFE id: all but letters, digits and hyphens is escaped.
         let id = percent_encoding::utf8_percent_encode(&node, percent_encoding::NON_ALPHANUMERIC)
             .to_string()
             .replace("%2D", "-");
@@ -89,6 +90,7 @@ pub(super) async fn admit_agents(store: Store, authenticator: PeerAuthenticator)
     }
 }
 
+/// Makes the port for servers accept client agents with a certificate of the mesh's present or retired roots.
 fn admit_roots(store: &Store, authenticator: &PeerAuthenticator) -> crate::error::Result<()> {
     let current = store.read_local(|state| state.authority().clone());
     let retired = current.row().retired.into_iter().map(|retired| retired.row.root);
@@ -208,7 +210,7 @@ impl AutoEncryptClient {
         let response = rpc::enroll(world, &self.issued.authenticator, server, &serde_json::to_vec(&request)?).await;
         let chain =
             serde_json::from_slice::<Response>(&response.map_err(anyhow::Error::msg)?)?.map_err(anyhow::Error::msg)?;
-        // Between a third and two thirds of its life, so that agents do not all ask at once.
+        // Renew at a random time between a third and two thirds of its life, so that agents do not all ask at once.
         let third = u64::try_from(AGENT_CERTIFICATE_LIFE.as_millis() / 3)?;
         let renew_at = world.clock.wall().0 + third + world.entropy.below(third);
         let stored = StoredCertificate { chain, key: Secret(private), renew_at, settings: self.settings.clone() };

@@ -42,13 +42,15 @@ impl CertificateFiles {
     pub async fn watch(self) {
         let world = &self.context.world;
         let mut previous = None;
-        // Unknown at first, because a file can have changed since the start has read it.
+        // The fingerprint of the files in use. Unknown at first, because a file can have changed since the start read
+        // it.
         let mut installed = None;
         loop {
             world.sleep(CERTIFICATE_POLL).await;
             let config = self.config.lock().await;
             let current = self.fingerprint(&config).await;
-            // Half of a chain is valid too, and a key can come after its certificate.
+            // Wait until two reads agree, because a tool may be in the middle of its update: half of a chain is valid
+            // too, and a key can come after its certificate.
             let has_settled = std::mem::replace(&mut previous, current) == current;
             if current == installed || current.is_none() {
                 world.problems().resolve(ProblemKind::CertificateUnusable, "tls");
@@ -62,7 +64,7 @@ impl CertificateFiles {
         }
     }
 
-    /// `None` if there are no files.
+    /// A hash of the content of all certificate files. `None` if there are no files.
     async fn fingerprint(&self, config: &Config) -> Option<u64> {
         let mut all = vec![config.tls.internal_rpc.files(), config.tls.https.files()];
         all.extend(of_protocols(config).into_iter().map(|(_, certificates)| certificates.files()));
@@ -75,7 +77,7 @@ impl CertificateFiles {
         hasher.map(|hasher| hasher.finish())
     }
 
-    /// Changes nothing unless all files can be used.
+    /// Reads all certificate files, and puts them in use. Changes nothing unless all of them can be used.
     async fn install(&self, config: &Config) -> Result<()> {
         let renewed = self.protection.read(config).await?;
         let for_checks = self.protection.for_checks(config).await?;

@@ -33,7 +33,7 @@ const CONSUL_MEMBERS: usize = 64;
 
 /// Says that the import is done. It has the digest of a file that Consul changes in each run.
 pub(super) const IMPORTED: &str = "consul-imported";
-/// What an earlier move has left.
+/// The files that quorate has left if the operator has moved from Consul before, and then gone back.
 const OUTDATED: [&str; 11] = [
     "agent",
     "cluster-id",
@@ -91,7 +91,7 @@ pub(super) async fn put_aside(world: &World, dir: &Path) -> Result<()> {
     if !entries.iter().any(|name| name == IMPORTED) {
         return Ok(());
     }
-    // The marker is the last one.
+    // `IMPORTED` is renamed last, so that a start after a crash continues here.
     for name in OUTDATED.iter().filter(|name| entries.iter().any(|entries| entries == *name)) {
         let (path, suffix) = (dir.join(name), format!("{}.old", world.clock.wall().0));
         let failed = |error| Error::io(format!("cannot put {} aside", path.display()), &error);
@@ -101,7 +101,8 @@ pub(super) async fn put_aside(world: &World, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Leaves what quorate has stored itself. After a crash, it can be repeated.
+/// Copies what Consul has stored into quorate's files. Files that quorate already has stay as they are. After a crash,
+/// it can be repeated.
 ///
 /// # Errors
 /// [`Error::Operator`] with a file that cannot be read or written.
@@ -121,7 +122,8 @@ pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result
     if lacks("gossip") {
         lan = source.members("serf/local.snapshot", |name| name != config.node_name).await?;
     }
-    // The file opens the WAN port. Consul lists the servers of its own datacenter too, also if it knows no other.
+    // A server opens its WAN port if it finds this file. So the file gets only servers of other datacenters, although
+    // Consul lists those of its own too.
     if config.server && lacks("gossip-wan") {
         let is_remote = |name: &str| {
             name.rsplit_once('.').is_some_and(|(_, datacenter)| !datacenter.eq_ignore_ascii_case(&config.datacenter))
@@ -183,6 +185,8 @@ impl ConsulDataDir<'_> {
         Ok(files)
     }
 
+    /// The services and checks that were registered by Consul's API, and the last status of checks whose TTL still
+    /// runs.
     async fn registrations(&self) -> Result<(Vec<PersistedDefinition>, CheckStates)> {
         let (mut persisted, mut states, now) = (Vec::new(), CheckStates::new(), self.world.clock.wall().0 / 1000);
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -221,7 +225,7 @@ impl ConsulDataDir<'_> {
             }
             persisted.push(PersistedDefinition::Check(check.into()));
         }
-        // Also for the checks of configuration files.
+        // Keep every status, because some belong to the checks of configuration files.
         for (id, report) in reports {
             let status = match report["Status"].as_str() {
                 Some("passing") => CheckStatus::Passing,
@@ -247,7 +251,7 @@ impl ConsulDataDir<'_> {
             .collect())
     }
 
-    /// The key in use comes first.
+    /// Consul's gossip keys, the one in use first.
     async fn keys(&self) -> Result<Vec<Vec<u8>>> {
         let path = self.dir.join("serf/local.keyring");
         let key = |key: &Value| quorate_api::text::decode_base64(key.as_str()?).ok();
@@ -259,6 +263,8 @@ impl ConsulDataDir<'_> {
     async fn members(&self, file: &str, is_wanted: impl Fn(&str) -> bool) -> Result<String> {
         let log = self.read(&self.dir.join(file)).await?;
         let (log, mut alive) = (String::from_utf8_lossy(&log), BTreeMap::new());
+        // Replay Serf's log. Its lines are `alive: NAME ADDRESS`, `not-alive: NAME`, and `leave` when this agent has
+        // left.
         for line in log.lines() {
             match line.split_once(": ") {
                 Some(("alive", member)) => alive.extend(member.rsplit_once(' ')),
@@ -272,6 +278,7 @@ impl ConsulDataDir<'_> {
     }
 }
 
+/// Gives a service that has only named ports its default one as `Port`.
 fn with_one_port(mut service: Value, name: &str) -> Value {
     if let Some(port) = crate::import::default_port(&service).filter(|_| decode::says_nothing(&service["Port"])) {
         tracing::warn!(service = name, port, "a service keeps only the default one of its named ports");

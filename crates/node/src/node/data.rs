@@ -97,6 +97,7 @@ pub(super) async fn open(world: &World, dir: &Path, config: &Config) -> Result<D
     if is_consuls {
         Box::pin(consul::import(world, dir, config)).await?;
     }
+    // The copy of an unused log misleads nobody. Any directory but a copy with data is marked as an original now.
     let copied = copied && !is_empty(&wal);
     if !copied {
         original::mark(world, &log).await?;
@@ -198,6 +199,7 @@ async fn identity(world: &World, dir: &Path, config: &Config, copied: bool, is_c
     }
     let wal = open_server_log(world, &log, config.log_segment_bytes).await?;
     let empty = is_empty(&wal) && !world.disk.list(&checkpoint(dir)).await.is_ok_and(|names| !names.is_empty());
+    // `None` means that the node gets a new random id.
     let id = match persisted {
         // The copy was made before the node had any data. The original may have some now, under this id.
         Some(_) if copied && empty && config.node_id.is_none() => None,
@@ -216,7 +218,7 @@ fn is_empty(wal: &Wal) -> bool {
     wal.vote().is_none() && wal.last().is_none()
 }
 
-/// The error for data without an id.
+/// The error for a log or a checkpoint without a node id.
 fn nameless(dir: &Path, wal: &Wal) -> Error {
     let vote = wal.vote().map(|vote| Uuid::from_u128(vote.candidate));
     let voted = vote.map(|id| format!(" (an only server has voted for itself: for {id})")).unwrap_or_default();

@@ -28,7 +28,7 @@ pub(super) fn source(
     Arc::new(move || {
         let mut details = NodeDetails::default();
         let expiries = monitor.expiries();
-        // What was left in 1970 is the time of the expiry.
+        // The time that remains as seen from 1970 is the time of the expiry.
         for (role, file, end) in expiries.remaining(WallTime(0)) {
             let (name, is_renewed) = purpose(role, file, managed_dir.as_deref());
             details.certificates.push(expiry(name, end.as_secs(), is_renewed));

@@ -33,7 +33,7 @@ async fn bootstrap(store: Store, mesh: Mesh) {
     let mut is_done = false;
     let mut retry = Retry::new(store.world(), "bootstrap of the mesh", MESH_BOOTSTRAP);
     loop {
-        // A promotion ends the copy a moment after the election.
+        // Config entries cannot be written while they are a replica. A promotion ends that a moment after the election.
         let is_writable = |state: &State| {
             state.is_current()
                 && (mesh.bootstrap.is_empty() || state.replicas().get(&ReplicatedDataset::Config).is_none())
@@ -46,6 +46,7 @@ async fn bootstrap(store: Store, mesh: Mesh) {
     }
 }
 
+/// Creates the entries of `config_entries.bootstrap` and the CA's configuration, unless they exist.
 async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
     let mut entries = Vec::from_iter(&mesh.bootstrap);
     // An entry that needs others comes after them. Apart from that, intentions come first.
@@ -55,7 +56,8 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
             |entry: &ConfigEntry| Command::Config(ConfigChange::Set { entry: entry.into(), cas: Some(0) }.into());
         let Err(reason) = store.submit(None, create(entry)).await?.reply else { continue };
         tracing::error!(kind = entry.kind, name = entry.name, why = %reason, "an entry of config_entries.bootstrap is refused");
-        // Its denials must hold all the same, and permissions deny.
+        // The entry's denials must hold all the same. So try a plain version, in which each source with permissions in
+        // place of an action is denied.
         let (mut plain, mut sources) = (entry.clone(), entry.sources());
         for source in sources.iter_mut().filter(|source| source.action.is_empty()) {
             (source.action, source.permissions) = (DENY.into(), Vec::new());
@@ -66,6 +68,7 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
     }
     let current =
         store.read_once(&ReadOptions::default(), |state| state.authority().clone()).await?.value.unwrap_or_default();
+    // `indexes.1` is the revision that has last set the CA's configuration, or 0 if none has.
     let Some(wanted) = mesh.authority.as_ref().filter(|_| current.row().indexes.1 == 0) else { return Ok(()) };
     match authority::configure(&store.raft().world_with_cluster_time(), &current, wanted) {
         Err(Error::Request(reason)) => tracing::error!(why = reason, "connect.ca_config is refused"),

@@ -60,14 +60,15 @@ struct FailedRollouts {
 }
 
 impl FailedRollouts {
-    /// A failure begins only with a change of the reports, but a write can end it.
+    /// Looks for failed rollouts again, if they can have changed. A failure begins only with a change of the hosts'
+    /// reports, but any write can end it.
     async fn refresh(&mut self, world: &World, state: Box<State>) {
         let index = state.index_of(WatchSubject::Report);
         if index == self.index && self.causes.is_empty() {
             return;
         }
         let cause = |hosts: usize| format!("hosts that have failed or dropped out: {hosts}; see quorate kv status");
-        // It reads the history of each folder with a report.
+        // This reads the history of each folder with a report, so it runs on another thread.
         let find = move || state.failed_rollouts().map(|(folder, hosts)| (folder.to_string(), cause(hosts))).collect();
         if let Ok(causes) = world.blocking(find).await {
             (self.causes, self.index) = (causes, index);
@@ -84,7 +85,8 @@ impl ProblemMonitor {
         tokio::join!(self.watch_node(), self.watch_disk(), self.watch_former_cluster());
     }
 
-    /// A client agent has its last change of cluster only in a file.
+    /// On a client agent, reports a recent change of its cluster, which only a file records. Returns at once on a
+    /// server.
     async fn watch_former_cluster(&self) {
         let (world, Some(dir), None) = (&self.context.world, &self.data_dir, self.context.backend.store()) else {
             return;
@@ -179,6 +181,7 @@ impl ProblemMonitor {
         hosts.iter().map(|host| (host.clone(), cause(host))).collect()
     }
 
+    /// The subject and the cause of `NoServer`, if no member is a server that this client agent can use.
     fn missing_server(&self) -> Option<(String, String)> {
         let members = self.members.as_ref()?.borrow().clone();
         let cause = if members.iter().any(|one| one.server_port.is_some() && one.life == MemberStatus::Alive) {
@@ -198,6 +201,7 @@ impl ProblemMonitor {
     fn outdated_hosts(&self) -> BTreeMap<String, String> {
         let store = self.context.backend.store();
         let leads = store.is_some_and(Store::leads);
+        // A client agent that has a server, and a follower that has a leader, miss nobody.
         if !leads && store.map_or_else(|| self.missing_server().is_none(), Store::knows_leader) {
             return BTreeMap::new();
         }
@@ -239,13 +243,15 @@ impl ProblemMonitor {
         hosts.into_iter().map(|name| (name.clone(), cause.into())).collect()
     }
 
-    /// Without join tokens, a recovery needs no declaration.
+    /// The subject and the cause of `Drill`, if this cluster is a fork that nobody has declared the successor. Without
+    /// join tokens, a recovery needs no declaration.
     fn drill(&self, state: &State) -> Option<(String, String)> {
         let is_drill = ForkView::of(state).is_drill() && EnrollmentView::of(state).roll().is_some();
         let cause = "it continues the data of another cluster, and was not declared its successor";
         is_drill.then(|| (self.context.identity.datacenter.clone(), cause.into()))
     }
 
+    /// The subject and the cause of `MoveUnfinished`, while a running cluster moves to join tokens.
     fn unfinished_move(&self, state: &State) -> Option<(String, String)> {
         let nodes = EnrollmentView::of(state)
             .is_moving()

@@ -25,18 +25,21 @@ pub(super) fn delayed_locks(state: &State, now: LogTime) -> Vec<(String, String)
             BlockedLocks::Consul => ("locks of Consul that were held", ""),
             BlockedLocks::ZooKeeper => ("new sessions of ZooKeeper", ""),
         };
+        // Round up to whole seconds.
         let left = GoDuration::from(Duration::from_secs(left.as_secs() + 1));
         (subject.to_string(), format!("after a restore or a recovery, they are delayed for another {left}{end}"))
     };
-    // The problem `two_clusters` has the cause and the cure of that delay.
+    // A cluster that yields to a rival withholds its locks too, but the problem `two_clusters` reports that.
     blocked_locks(state, now).into_iter().filter(|_| state.rival().is_none()).map(describe).collect()
 }
 
-/// The subjects and causes of `rule_gap`. Only old rules have gaps, and once they are gone, only a restore brings any back.
+/// Caches the subjects and causes of `rule_gap`. A *gap* is a folder whose own rule ends a protection of the folder
+/// around it. Only rules from before protections added up have gaps, and once they are gone, only a restore brings any
+/// back.
 #[derive(Default)]
 pub(super) struct RuleGaps {
     epoch: Option<u64>,
-    /// That of all rules, while some are old.
+    /// The digest of all rules at the last search. `None` if no rule was old, so that changes need no new search.
     digest: Option<StateDigest>,
     gaps: Vec<(String, String)>,
 }
@@ -44,6 +47,7 @@ pub(super) struct RuleGaps {
 impl RuleGaps {
     pub fn of(&mut self, state: &State) -> Vec<(String, String)> {
         let rules = state.rules();
+        // Search again after a restore, or if the rules have changed while some may be old.
         if self.epoch != Some(state.epoch()) || self.digest.is_some_and(|digest| digest != rules.digest()) {
             let describe = |(inner, outer): (&Key, &Key)| {
                 (
@@ -83,6 +87,7 @@ impl ImporterActivity {
         self.update([MigrationProtocol::Etcd, MigrationProtocol::ZooKeeper].into_iter().flat_map(of), now)
     }
 
+    /// Notes which imports have a new batch, and returns those without one for `IMPORTER_SILENCE`.
     fn update(&mut self, imports: impl Iterator<Item = Migration>, now: Instant) -> Vec<(String, String)> {
         let (before, mut stalled) = (std::mem::take(&mut self.0), Vec::new());
         for Migration { scope, importer, batches, progress, .. } in imports {

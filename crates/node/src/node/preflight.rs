@@ -52,7 +52,8 @@ async fn unusable_certificates(world: &World, config: &Config) -> Vec<Error> {
     errors
 }
 
-/// It tries a free port of each address, because the running agent has the configured ones.
+/// An error for each configured IP address that this machine does not have. It tries a free port of each, because the
+/// running agent has the configured ones.
 async fn foreign_addresses(world: &World, config: &Config) -> Vec<Error> {
     let addrs =
         [config.http_addrs(), config.https_addrs(), config.dns_addrs(), config.etcd_addrs(), config.zookeeper_addrs()];

@@ -39,6 +39,7 @@ pub(super) struct ActiveCertificates {
     /// The authenticator of the port for servers.
     pub authenticator: PeerAuthenticator,
     https: OnceLock<Acceptor>,
+    /// The certificates from the files, and the one from `auto_encrypt`.
     current: Mutex<(ConfiguredCertificates, Option<Credential>)>,
     /// When the certificate from `auto_encrypt` expires.
     end: Mutex<Option<WallTime>>,
@@ -48,7 +49,8 @@ pub(super) struct ActiveCertificates {
 #[derive(Clone, Default)]
 struct ConfiguredCertificates {
     operator_tls: Option<OperatorTls>,
-    /// With whether TLS 1.2 is refused. Its authorities are those that clients need a certificate of.
+    /// The certificates of HTTPS, and whether TLS 1.2 is refused. Clients need a certificate of their authorities, if
+    /// any.
     https: Option<(tls::Certificates, bool)>,
 }
 
@@ -79,17 +81,19 @@ impl ActiveCertificates {
         *self.end.locked()
     }
 
+    /// Whether `auto_encrypt` has delivered a certificate.
     pub fn exists(&self) -> bool {
         self.current.locked().1.is_some()
     }
 
+    /// Changes `current`, and gives the result to HTTPS and to the port for servers.
     fn change(&self, change: impl FnOnce(&mut (ConfiguredCertificates, Option<Credential>))) -> Result<()> {
         let mut current = self.current.locked();
         let mut next = current.clone();
         change(&mut next);
         let (ConfiguredCertificates { mut operator_tls, https }, issued) = next.clone();
         if let Some((certificates, newest)) = https {
-            // Until the servers have responded, no client accepts the certificate.
+            // Until `auto_encrypt` has delivered a certificate, HTTPS shows a random one, which no client accepts.
             let provisional = || Credential::of_secret(self.machine.entropy.uuid().as_bytes());
             let credential = certificates.credential.or_else(|| issued.clone()).unwrap_or_else(provisional);
             let served = Served { credential, clients: certificates.authorities, newest };
@@ -124,6 +128,7 @@ impl NodeSecurity {
         let wan = PeerAuthenticator::default();
         wan.change(machine, |rules| rules.operator_tls = configured.operator_tls.clone().map(for_wan))?;
         let issued = ActiveCertificates::new(machine, authenticator.clone(), configured)?;
+        // The gossip keys protect three ports: for servers, for other datacenters, and last for gossip.
         let authenticators = vec![authenticator.clone(), wan.clone(), PeerAuthenticator::default()];
         let is_new = !has_been_member(world, dir).await;
         if !has_met_others(world, dir).await {
@@ -173,7 +178,7 @@ impl NodeSecurity {
     pub(super) async fn read(&self, config: &Config) -> Result<ReloadedCertificates> {
         let serves_https = self.issued.https.get().is_some() && config.ports.https.is_some();
         let renewed = ReloadedCertificates::read(&self.machine, config, serves_https).await?;
-        // A trial finds what would fail in the middle of the reload.
+        // Try the certificates on a spare authenticator, to find now what would fail in the middle of the reload.
         let trial = ActiveCertificates::new(&self.machine, PeerAuthenticator::default(), renewed.configured.clone())?;
         if config.require_auth {
             let has_key = self.gossip.is_closed();
@@ -245,8 +250,9 @@ async fn load_operator_tls(machine: &World, config: &Config) -> Result<Option<Op
     }))
 }
 
-/// The same between datacenters, where each peer is a server of any of them.
+/// Adapts the operator's certificates to the WAN port, where each peer is a server of any datacenter.
 fn for_wan(operator_tls: OperatorTls) -> OperatorTls {
+    // `server.DATACENTER.DOMAIN` becomes `server.*.DOMAIN`.
     let any = |name: String| Some(format!("server.*.{}", name.splitn(3, '.').nth(2)?));
     OperatorTls { server_name: operator_tls.server_name.and_then(any), keyed_clients: false, ..operator_tls }
 }
@@ -260,7 +266,8 @@ pub(super) async fn check(machine: &World, config: &Config) -> Result<()> {
     check_exposure(machine, config).await?
 }
 
-/// The inner error is the refusal of `require_auth`. The outer one is about the certificates.
+/// Runs `expose` for a start with this configuration. The inner error is its refusal to start with an open port. The
+/// outer one is about the certificates.
 pub(super) async fn check_exposure(machine: &World, config: &Config) -> Result<Result<()>> {
     let renewed = ReloadedCertificates::read(machine, config, serves_https(config)).await?;
     let trial = ActiveCertificates::new(machine, PeerAuthenticator::default(), renewed.configured)?;
@@ -272,7 +279,8 @@ pub(super) async fn check_exposure(machine: &World, config: &Config) -> Result<R
     Ok(expose(config, is_new, needs_key || trial.authenticator.is_closed(), needs_key).map(drop))
 }
 
-/// Describes the risk if strangers can use a port, or refuses to start. `is_new` says that the node has never been a member.
+/// Describes the risk if strangers can use a port, or refuses to start. `is_new` says that the node has never been a
+/// member. A port is *closed* if it demands a key or a certificate.
 fn expose(config: &Config, is_new: bool, servers_closed: bool, gossip_closed: bool) -> Result<Option<String>> {
     let listen = server::listen(config);
     if listen.is_loopback() {

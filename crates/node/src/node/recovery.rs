@@ -220,6 +220,7 @@ pub(super) async fn fork_copy(
     if !survivor.members().map(|(id, _)| id).eq([data.id]) {
         return Ok((reopen, false));
     }
+    // Note the original's id before the fork replaces it. After a crash, the note of the earlier attempt counts.
     let known = raft::read_id(world, dir, COPIED).await?.or(ClusterIdStore::open(world, dir, data.id).await?.id());
     let original = known.unwrap_or_else(|| world.entropy.uuid());
     let noted = small::replace(world, &dir.join(COPIED), |_| format!("{original}\n").into_bytes()).await;
@@ -238,7 +239,8 @@ pub(super) async fn fork_copy(
     Ok((reopen, true))
 }
 
-/// A copy stops if its original calls. Until it has listened for that, it misleads no client with its old data.
+/// Waits `COPY_LISTENS` for a call from the original of this copy, which makes Raft stop. The server serves no client
+/// before, so its old data misleads nobody.
 ///
 /// # Errors
 /// The reason why it has stopped.
@@ -249,6 +251,7 @@ pub(super) async fn listen(world: &World, dir: &Path, raft: &Raft) -> Result<()>
     }
 }
 
+/// The plan for a fork of the `original`, with the addresses of the members that gossip has stored.
 async fn plan(
     world: &World,
     dir: &Path,
@@ -298,7 +301,8 @@ async fn finish(world: &World, dir: &Path, data: &mut DataDirectory) -> Result<(
     remove_note(world, dir, JOINING).await
 }
 
-/// Must be done before this server votes again. Beside a later `peers.json`, [`JOINING`] would excuse a lost log.
+/// Removes the file `JOINING` or `COPIED`, if it exists. `JOINING` must be gone before this server votes again, because
+/// beside a later `peers.json` it would excuse a lost log.
 async fn remove_note(world: &World, dir: &Path, name: &str) -> Result<()> {
     let path = dir.join(name);
     let failed = |error| Error::io(format!("cannot remove {}", path.display()), &error);
@@ -336,7 +340,8 @@ async fn set_aside(world: &World, dir: &Path, cluster: Uuid) -> Result<PathBuf> 
     for (from, name) in [(data::checkpoint(dir), "checkpoint"), (data::wal(dir), "wal")] {
         probe!(name == "wal", "a survivor has moved its checkpoint, but not its log");
         if let Err(error) = world.disk.rename(&from, &old.join(name)).await {
-            // An earlier attempt has moved it. A look at the data since then has created an empty one.
+            // The failure is harmless if an earlier attempt has moved the directory. It is then missing, or empty
+            // because a look at the data has created it again.
             let is_empty = world.disk.list(&from).await.is_ok_and(|names| names.is_empty());
             if error.kind() != std::io::ErrorKind::NotFound && !is_empty {
                 return Err(failed(error));

@@ -104,7 +104,8 @@ impl BoundServer {
             raft.enable_lease_reads();
         }
         self.service.raft.open(raft.clone());
-        // The copy is of a server that has never been in a cluster. Any other has become a fork, or Raft has refused it.
+        // If Raft has started on a copy, that is of a server that has never been in a cluster, so it counts as an
+        // original from now on. Any other copy has become a fork, or Raft has refused it.
         if copied.is_some() {
             original::mark(world, &data::wal(dir)).await?;
         }
@@ -138,7 +139,7 @@ impl RunningServer {
             let max = limits::SHUTDOWN_GRACE + limits::RPC_LINGER;
             self.store.world().timeout(max, self.service.streams.finish(rpc)).await;
         }
-        // It may have become the leader while it stopped.
+        // This server may have become the leader while it was stopping.
         self.raft.step_down().await;
         self.leader.shutdown();
         self.raft.shutdown().await;

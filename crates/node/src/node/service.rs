@@ -20,7 +20,8 @@ use crate::wan::{Wan, WeakWan};
 use crate::world::World;
 use crate::{dns, gossip, raft};
 
-/// The port opens before the server is ready, so that an occupied port is noticed early.
+/// Handles the port for servers. The port opens before the server is ready, so that an occupied port is noticed early.
+/// So several fields are set later.
 #[derive(Clone)]
 pub(super) struct ServerRpcService {
     /// Where the requests of client agents run.
@@ -166,7 +167,7 @@ impl rpc::RpcService for ServerRpcService {
 }
 
 impl ServerRpcService {
-    /// `mark` changes the headers of each request.
+    /// Serves the HTTP requests that a peer forwards on a stream. `mark` changes the headers of each request.
     pub(super) async fn serve_http(&self, incoming: StreamReceiver, outgoing: StreamSender, mark: fn(&mut HeaderMap)) {
         // A server that is starting refuses each request. If it only ended the stream, the agent would not know whether a
         // write was applied.
@@ -179,6 +180,8 @@ impl ServerRpcService {
     }
 }
 
+/// Responds to one forwarded request. It is refused while this server starts, or if its sender has seen a part of the
+/// history that this cluster lacks.
 async fn handle_forwarded(handlers: Arc<OnceLock<AgentRequestHandlers>>, request: Request<Body>) -> Response<Body> {
     let Some(AgentRequestHandlers { store, http, .. }) = handlers.get() else {
         return Box::pin(ForwardedRequestHandler::default().handle(request)).await;

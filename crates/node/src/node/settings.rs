@@ -97,7 +97,8 @@ impl ClusterView for ClusterSettingsCheck {
         self.store.raft().time().0
     }
 
-    /// Without a replication token, a server would refuse everybody once its datacenter has a copy of digests.
+    /// Whether this datacenter copies its ACL data from the primary one, or has a replication token to do so. Without
+    /// that token, a server would refuse everybody once its datacenter has a copy of digests.
     fn expects_copy(&self) -> bool {
         self.secondary.as_ref().is_some_and(|tokens| !tokens.get(AgentTokenPurpose::Replication).is_empty())
             || self.store.read_local(|state| state.replicas().acl().is_some())
@@ -120,6 +121,7 @@ pub(super) fn follow(
         secondary,
     }));
     async move {
+        // A linearizable read succeeds once this server has caught up with the leader.
         while store.read_once(&ReadOptions::default(), |_| ()).await.is_err() {
             store.world().sleep(SETTINGS_POLL).await;
         }
@@ -143,8 +145,9 @@ pub(super) fn follow(
     }
 }
 
-/// A leader without the block `acl` has no replication token, so its datacenter would not hear of new or deleted tokens. Returns
-/// whether it has tried to find a successor.
+/// Makes a leader without the block `acl` hand over to a server that has it, if the datacenter copies its ACL data.
+/// Such a leader has no replication token, so its datacenter would not hear of new or deleted tokens. Returns whether
+/// it has looked for a successor.
 async fn hand_over(store: &Store, access: &AccessControl) -> bool {
     let needs_copy = |state: &State| state.replicas().acl().is_some() || access.is_secondary();
     if !store.read_local(needs_copy) || !store.metrics().raft.leads {
@@ -164,7 +167,8 @@ async fn hand_over(store: &Store, access: &AccessControl) -> bool {
     true
 }
 
-/// The leader does this for a new cluster, unless its own file lacks access control.
+/// Raises the cluster's ACL mode to the `configured` one, or else lets a follower write the missing first tokens and
+/// policies. The leader does both for a new cluster, unless its own configuration lacks access control.
 async fn raise_acl(store: &Store, configured: AclMode, initial_acl: Option<&AclChange>) -> Result<()> {
     let (is_current, mode) = store.read_local(|state| (state.is_current(), state.acl_mode()));
     if !is_current {

@@ -22,7 +22,8 @@ impl ExposedPort {
         Some(ExposedPort { addr, has_tls: tls.is_some(), authenticates })
     }
 
-    /// [`find`] leaves it out, because `etcdctl auth enable` can protect it at any time.
+    /// The port of etcd's API, if other hosts can reach it. `find` leaves it out, because `etcdctl auth enable` can
+    /// protect it at any time.
     pub fn of_etcd(config: &Config) -> Option<ExposedPort> {
         ExposedPort::new(config, config.etcd_addrs(), config.etcd.as_ref()?.tls.as_ref())
     }

@@ -23,7 +23,8 @@ use crate::storage::small;
 use crate::wan::{self, Wan, WanSetup};
 use crate::world::World;
 
-/// `known_as` has the authenticator for the WAN port.
+/// Prepares the WAN pool, and opens its port if that is configured or was open before the restart. `known_as` has the
+/// authenticator for the WAN port.
 pub(super) async fn start(
     config: &Config,
     local: &LocalNodeInfo,
@@ -55,14 +56,15 @@ pub(super) async fn start(
     let opens = setup.is_some() && (wan.open || was_joined);
     let wan = Wan::new(server.store.clone(), server.service.workers.clone(), setup);
     let _ = server.service.wan.set(wan.downgrade());
-    // Its own datacenter needs this server all the same.
+    // A failure does not stop the start, because this server's own datacenter needs it all the same.
     if opens && let Err(error) = wan.open().await {
         tracing::error!(%error, "other datacenters cannot reach this server: correct serf_wan");
     }
     Ok(wan)
 }
 
-/// Gossip has checked that the peer is a server from an allowed network.
+/// Handles what other datacenters send besides gossip. Gossip has checked that the peer is a server from an allowed
+/// network.
 struct WanService {
     service: ServerRpcService,
     identity: rpc::RpcIdentity,
@@ -83,7 +85,7 @@ impl WanService {
 #[async_trait]
 impl rpc::RpcService for WanService {
     fn call_world(&self, kind: u8) -> Option<World> {
-        // The numbers of gossip have no row.
+        // Gossip's own calls have no `CallType`. They and `LocateWan` stay on the main thread.
         CallType::from_number(kind).filter(|kind| *kind != CallType::LocateWan).map(|_| self.service.workers.clone())
     }
 
@@ -110,6 +112,7 @@ impl rpc::RpcService for WanService {
     async fn stream(&self, peer: RpcPeer, kind: u8, incoming: StreamReceiver, outgoing: StreamSender) {
         match (StreamType::admit(&peer, kind), self.source()) {
             (Some(StreamType::Http), _) => {
+                // Mark each request as coming from another datacenter, even if its sender has named none.
                 let mark: fn(&mut http::HeaderMap) = |headers| {
                     headers.entry(ORIGIN).or_insert(HeaderValue::from_static("?"));
                 };

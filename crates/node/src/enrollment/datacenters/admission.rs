@@ -36,13 +36,13 @@ enum DatacenterAdmissionStep {
     Refer { servers: Vec<String>, ca: [u8; 32] },
 }
 
-/// For an applicant that has proven this key.
+/// The next step for an applicant that has proven this key.
 fn next_step(
     application: &Application,
     key: &PublicKey,
     seen: DatacenterApplication<'_>,
 ) -> Result<DatacenterAdmissionStep, EnrollError> {
-    // An applicant that has used the join token before may have spent it, so it is not requested it again.
+    // An applicant that has used the join token before may have spent it, so its key or its ticket counts instead.
     if let Some(DatacenterRow { datacenter, issued, .. }) = seen.row {
         if !has_reported(datacenter) && datacenter.roll.servers.get(&application.id) == Some(key) {
             return Ok(DatacenterAdmissionStep::Welcome);
@@ -68,11 +68,13 @@ fn next_step(
     }
 }
 
+/// Whether the first server has sent a report. Until then, the row has the roll of version 0 that `admit` has made.
 fn has_reported(datacenter: &FederatedDatacenter) -> bool {
     datacenter.roll.version > 0
 }
 
 impl OtherDatacenters {
+    /// Handles an application: takes the steps of `next_step` until one of them is a response.
     pub(super) async fn admit(
         &self,
         proof: &Proof,
@@ -85,7 +87,7 @@ impl OtherDatacenters {
         if self.primary.is_some() || !is_other {
             return Err(EnrollError::Rejected("these servers are not the primary datacenter of this one".into()));
         }
-        // A write can lose against that of another first server, and the last pass finds all done.
+        // Three passes: a write that can lose against that of another first server, a second write, and the response.
         for _ in 0..3 {
             let (state, now) = (self.newest_state().await?, self.now());
             let view = EnrollmentView::of(&state);

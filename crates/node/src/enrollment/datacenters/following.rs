@@ -38,8 +38,8 @@ struct ContactedServer {
     identity: Option<ClusterIdentity>,
 }
 
-/// `dialed` are the responses at the known addresses of a datacenter, and `offered` those at the addresses in the
-/// fork's report.
+/// What the responses say about a fork and its original. `dialed` are the responses at the known addresses of the
+/// datacenter, and `offered` those at the addresses in the fork's report.
 fn sighting(
     original: &HostRoll,
     fork: &HostRoll,
@@ -88,11 +88,14 @@ impl LeaderDuty for DatacenterForkFollower<'_> {
 }
 
 impl OtherDatacenters {
-    /// Asking the original can take longer than the fork waits for a response, so the leader does it afterwards.
+    /// Keeps the report of a fork for the leader's duty. Asking the original can take longer than the fork waits for a
+    /// response, so that is done afterwards.
     pub(super) fn note_offer(&self, report: Report) {
         self.offers.locked().insert(report.sender.name.clone(), report);
     }
 
+    /// Asks the servers of a datacenter and of the fork that has sent this report, and follows the fork if the rule
+    /// allows.
     async fn consider(&self, report: Report, term: u64) -> Result<()> {
         let (known, fork) = (self.datacenters(), &report.sender);
         let Some(original) = known.get(&fork.name).map(|row| &row.datacenter) else { return Ok(()) };
@@ -123,6 +126,7 @@ impl OtherDatacenters {
     async fn identity_at(&self, datacenter: &FederatedDatacenter, address: SocketAddr) -> Option<ContactedServer> {
         let (presented, name, proven) =
             (self.authenticators.presented(), server_name(&datacenter.name), OnceLock::new());
+        // Accept any server, and keep its proof for `sighting`. The request has no secret.
         let note = |proof: &Proof| {
             proven.get_or_init(|| proof.clone());
             Ok(())
@@ -153,7 +157,7 @@ impl OtherDatacenters {
         }))
     }
 
-    /// From now on, a fork may call this datacenter too.
+    /// Records that the datacenter `name` has called this cluster. If this cluster is a fork, it may then call back.
     pub(super) async fn note_dialed_by(&self, name: &str) -> Result<(), EnrollError> {
         if !self.store.read_local(|state| ForkView::of(state).may_call_datacenter(name)) {
             self.store.submit(None, Command::from(ForkChange::DialedBy(name.into()))).await?.reply?;

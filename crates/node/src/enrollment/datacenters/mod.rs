@@ -142,6 +142,7 @@ impl OtherDatacenters {
         }
     }
 
+    /// Keeps the revoked hosts of this datacenter, and the former servers of the others, out of the WAN pool.
     async fn exclude_revoked(&self) {
         let mut excluded = None;
         loop {
@@ -164,6 +165,7 @@ impl OtherDatacenters {
             self.wait_until_federated().await;
             let keys = self.keyring.export().ok();
             if self.store.raft().is_leader() && keys != spread {
+                // Asking the members for their keys also sends them this server's.
                 lan.keys().await;
                 spread = keys;
             }
@@ -185,6 +187,7 @@ impl OtherDatacenters {
         }
         let is_done = |pool: &ListKeysResponse| pool.0.iter().all(&is_complete);
         match self.store.world().timeout(limits::COMPROMISED_STEP_WAIT, Box::pin(self.wan.keys())).await {
+            // `servers` has the keys of the WAN pool, and `others` those of each other datacenter.
             Some(Ok(Some((servers, others)))) if is_done(&servers) => {
                 names.retain(|name| !others.iter().any(|(other, pool)| other == name && is_done(pool)));
             }

@@ -33,7 +33,7 @@ use crate::world::{Instant, ProblemKind};
 
 /// The last report to a datacenter.
 struct SentReport {
-    /// With what was known of its receiver.
+    /// What was known of the receiver, and the encoded report. If either changes, a new report is due at once.
     content: (FederatedDatacenter, Vec<u8>),
     repeat_at: Instant,
 }
@@ -49,7 +49,7 @@ impl<'a> DatacenterReporter<'a> {
         DatacenterReporter { datacenters, sent: BTreeMap::new() }
     }
 
-    /// Forgets the reports to all other datacenters, with their failures.
+    /// Forgets the reports to the datacenters that are not `known`, and their failures.
     fn retain(&mut self, known: &DatacenterTable) {
         for (name, _) in self.sent.extract_if(.., |name, _| known.get(name).is_none()) {
             self.datacenters.store.world().problems().resolve(ProblemKind::JoinFailed, subject(&name));
@@ -77,8 +77,10 @@ impl LeaderDuty for DatacenterReporter<'_> {
 }
 
 impl OtherDatacenters {
+    /// Sends a report to each datacenter whose last one has changed, or is due to be repeated.
     async fn report_where_due(&self, term: u64, sent: &mut BTreeMap<String, SentReport>) -> Result<()> {
-        // In this order, a server that was revoked before a change of the keys does not get them.
+        // Read the keys before the state, so that a server that was revoked before a change of the keys does not get
+        // them.
         let keys = self.keyring.export()?;
         let (world, state) = (self.store.world(), self.store.read_local(State::clone));
         let (local, mut due) = (self.describe(&state).await?, Vec::new());
@@ -99,6 +101,8 @@ impl OtherDatacenters {
             world.problems().observe(ProblemKind::JoinFailed, subject(&name), &outcome);
             let repeat_at = world.clock.now() + if is_stored { limits::REPORT_PERIOD } else { limits::REPORT_RETRY };
             sent.insert(name, SentReport { content, repeat_at });
+            // The receiver has a newer version of this datacenter's roll, from before a recovery, so raise ours above
+            // it. An absurd version is ignored, because it would leave no room to count on.
             if let Some(version) = outcome.ok().flatten().filter(|version| *version < u64::MAX / 2) {
                 self.store.raft().propose_in(term, DatacenterChange::Overtake(version).into()).await?;
             }
@@ -137,7 +141,8 @@ impl OtherDatacenters {
         Report { sender, directory }
     }
 
-    /// Returns the version of this datacenter's roll there, if that is newer.
+    /// Sends a report to every server of a datacenter, and succeeds if any responds. Returns the version of this
+    /// datacenter's roll there, if that is newer.
     async fn send(&self, to: &FederatedDatacenter, request: &[u8]) -> Result<Option<u64>, String> {
         let mut addresses = self.addresses_in_pool(&to.roll);
         addresses.extend(to.wan.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse::<SocketAddr>().ok()));
@@ -148,6 +153,8 @@ impl OtherDatacenters {
         let host = (&presented.certificate, (to.ca, &*name));
         let calls =
             Vec::from_iter(addresses.iter().map(|at| enroll_host(self.store.world(), host, (*at, &check), request)));
+        // `max` keeps the weightiest outcome: no response (`None`), stored (`Some(None)`), or the highest newer
+        // version.
         let (mut outcome, mut failures) = (None::<Option<u64>>, Vec::new());
         for (address, response) in addresses.iter().zip(join_all(calls).await) {
             match decode(response) {
@@ -162,6 +169,7 @@ impl OtherDatacenters {
         })
     }
 
+    /// Handles the report of another datacenter: verifies its sender, stores what is new, and merges its gossip keys.
     pub(super) async fn hear(
         &self,
         proof: &Proof,
@@ -193,7 +201,8 @@ impl OtherDatacenters {
             ));
         }
         self.note_dialed_by(&report.sender.name).await?;
-        // Each datacenter decides for itself whether it follows the fork of a third one.
+        // Each datacenter decides for itself whether it follows the fork of a third one. So keep the local row where
+        // the primary's directory has another recovery of the same datacenter.
         for other in report.directory.iter_mut().flat_map(|directory| &mut directory.others) {
             if let Some(DatacenterRow { datacenter: local, .. }) = known.get(&other.name)
                 && local.first_server == other.first_server

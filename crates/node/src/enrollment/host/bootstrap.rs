@@ -38,7 +38,8 @@ impl HostEnrollment {
         let Some((token, primary)) = token.as_ref().and_then(|token| Some((token, primary_of(token)?))) else {
             return self.enroll(keyring, EnrollmentRoute::Servers(None)).await.map(drop);
         };
-        // It follows from the host's secret, so it is the same after a crash.
+        // The token is for a secondary datacenter. The *ticket* is the join token that this server will use there,
+        // unless it is the first. It follows from the host's secret, so it is the same after a crash.
         let digest = Sha256::new_with_prefix("quorate ticket\0").chain_update(&self.credentials.secret.0).finalize();
         let ticket = Secret(crate::codec::hex(&digest));
         match self.apply((token, primary), SecretHash::of(&ticket)).await? {
@@ -46,12 +47,14 @@ impl HostEnrollment {
                 keyring.merge(&keys).await?;
                 Ok(self.become_first_server(report).await?)
             }
+            // The datacenter exists. Enroll with its servers, with the ticket in place of the join token.
             DatacenterResponse::Referred { servers, ca } => {
                 let referral = JoinToken { fingerprint: ca, secret: ticket, addresses: servers, ..token.clone() };
                 self.settings.join_token = Some(referral);
                 let outcome = self.enroll(keyring, EnrollmentRoute::Servers(None)).await;
                 self.settings.join_token = Some(token.clone());
                 outcome.map(drop).map_err(|error| match error {
+                    // The ticket reaches those servers only with the primary's next report, so try again.
                     EnrollError::Rejected(reason) if reason == Refusal::InvalidJoinToken.to_string() => {
                         EnrollError::Unavailable(format!("{primary} has not told {} of this server", token.datacenter))
                     }
@@ -96,6 +99,7 @@ impl HostEnrollment {
         Err(EnrollError::Unavailable(failures.join("; ")))
     }
 
+    /// Creates the CA of a new datacenter, and stores it with the primary's report for `commit_bootstrap`.
     async fn become_first_server(&mut self, report: Report) -> Result<()> {
         let (Issued { certificate, key }, pinned) = (cluster_ca::create(&self.world)?, self.pinned_ca());
         let stored = self.update(|credentials| {
@@ -110,12 +114,12 @@ impl HostEnrollment {
     /// Makes the configuration of a host that has joined that of a secondary datacenter, if it is in one. An operator's
     /// `primary_datacenter` counts more, so that a secondary can be promoted.
     pub(super) fn configure_datacenter(&mut self, config: &mut Config) {
-        // Its CA is that of the primary datacenter, which vouches for no server here.
+        // Drop a join token of the primary datacenter: it names that one's CA, which vouches for no server here.
         self.settings.join_token.take_if(|token| primary_of(token).is_some());
         config.bootstrap |= self.credentials.first_report.is_some();
         if config.server && !config.replication.is_primary {
             config.other_primary = config.other_primary.take().or_else(|| self.credentials.primary.clone());
-            // The hosts' own tokens are local ones.
+            // The hosts' own ACL tokens are local ones, which a secondary datacenter has only with token replication.
             config.replication.tokens |= config.other_primary.is_some();
         }
     }

@@ -13,7 +13,8 @@ use crate::tls::enrollment::succession;
 const KNOWN_CAS: usize = 16;
 
 impl HostCredentials {
-    /// `in_use` is the fingerprint in the host's join token, which must stay known for the next start.
+    /// Sets the CAs, and remembers the fingerprint of a new one. `in_use` is the fingerprint in the host's join token,
+    /// which must stay known for the next start.
     pub(super) fn set_cas(&mut self, ca: String, others: OtherCas, in_use: Fingerprint) {
         let is_new = |new: &Fingerprint| *new != self.identity.fingerprint && !self.fingerprints.contains(new);
         let new = cluster_ca::fingerprint(&ca).ok().filter(is_new);
@@ -36,6 +37,7 @@ impl HostEnrollment {
     pub(super) async fn has_files_for(&self, ca: &str, others: &OtherCas) -> bool {
         let trusted = small::read(&self.world, &self.path(Managed::CA)).await.ok().flatten();
         let served = succession::certificates(&certificate::read(&self.world, &self.settings.dir).await);
+        // The first served certificate is the host's own, and the CAs' chain follows it.
         trusted.is_some_and(|file| *file == *lineage(ca, others).trusted().as_bytes())
             && served.get(1..) == Some(&succession::certificates(&lineage(ca, others).chain())[..])
     }

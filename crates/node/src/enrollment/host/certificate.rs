@@ -29,6 +29,7 @@ pub(super) async fn read(world: &World, dir: &Path) -> String {
     bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default()
 }
 
+/// What a host with these credentials and this certificate `chain` shows in its handshakes.
 pub(super) fn presented(credentials: &HostCredentials, chain: &str) -> Result<PresentedIdentity> {
     let key = credentials.host_key()?;
     let endorsements = credentials.endorsements.clone().map(|it| it.0).unwrap_or_default();
@@ -38,7 +39,7 @@ pub(super) fn presented(credentials: &HostCredentials, chain: &str) -> Result<Pr
 }
 
 impl HostEnrollment {
-    /// Does nothing on a client agent.
+    /// Signs and stores a server's certificate, for all its names and addresses. Does nothing on a client agent.
     pub(super) async fn sign_own_certificate(&self) -> Result<()> {
         let Some((ca, ca_key)) = self.credentials.signer() else { return Ok(()) };
         let identity = &self.credentials.identity;
@@ -80,7 +81,8 @@ impl HostEnrollment {
             .await
     }
 
-    /// In seconds since 1970. `None` if there is no readable certificate for the host key.
+    /// When the host's certificate is valid, in seconds since 1970. `None` if there is no readable one for the host
+    /// key.
     pub(super) async fn validity(&self) -> Option<Range<u64>> {
         let pem = read(&self.world, &self.settings.dir).await;
         let description = Description::of(&pem).ok().filter(|_| self.authenticators.presented().key.fits(&pem))?;

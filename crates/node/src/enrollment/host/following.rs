@@ -85,14 +85,15 @@ pub(super) enum FollowStep {
     Stay,
 }
 
-/// What a host does after a round.
+/// What a host does after a *round*, in which it has asked each server once and none has decided. It asks its own
+/// cluster twice, and then the forks once.
 pub(super) fn next_step(round: &EnrollmentRound, finished_rounds: u32, is_server: bool) -> FollowStep {
     // A server never changes its cluster, and no host asks a fork while its own cluster responds.
     if is_server || round.has_original || round.forks().is_empty() {
         return FollowStep::Stay;
     }
     match finished_rounds {
-        // The original gets a second round, because a cut of this host may have ended in the middle of the first one.
+        // The original gets a second round, because this host may have been cut off for a part of the first one.
         1 => FollowStep::Request(AcceptedCluster::Original),
         2 => FollowStep::Request(AcceptedCluster::Fork),
         _ => FollowStep::Stay,

@@ -14,8 +14,8 @@ use crate::rpc::authenticator::InPlace;
 use crate::rpc::enrollment::hosts::HostTrustStore;
 use crate::tls::issue;
 
-/// What the authenticators need of such a host. Its peers could not verify it before it has a certificate, so it has no
-/// CA then.
+/// What the authenticators need of a host that has moved in place. `None` for any other host. Its peers could not
+/// verify it before it has a certificate, so it has no CA then.
 pub(super) fn for_authenticators(credentials: &HostCredentials, has_certificate: bool) -> Result<Option<InPlace>> {
     let ca = credentials.ca.as_deref().filter(|_| credentials.in_place && has_certificate);
     let (ca, server_name) = (ca.map(issue::parse).transpose()?, server_name(&credentials.identity.datacenter));

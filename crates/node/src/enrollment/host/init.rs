@@ -42,14 +42,15 @@ const INIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) const ADMIN_ENV: &str = "admin.env";
 
-/// `init` stays in a configuration, which is copied to other servers and outlives a disk. So an empty directory does not
-/// prove that the operator wants an empty cluster. A cluster that waits for a restore misleads no client.
+/// Refuses `init` if there are signs of an existing cluster. The setting stays in a configuration, which is copied to
+/// other servers and outlives a disk. So an empty directory does not prove that the operator wants an empty cluster. A
+/// cluster that waits for a restore is allowed, because it misleads no client.
 pub(super) async fn check_no_cluster(world: &World, config: &Config) -> Result<()> {
     const CURE: &str = "To add this server to a running cluster, replace init with a join token for servers";
     if config.await_restore {
         return Ok(());
     }
-    // With an init file, no server has responded at those addresses.
+    // With an init file, `creates_cluster` has already tried the addresses to join, and no server has responded.
     let has_requested = config.managed.as_deref().and_then(InitFile::of).is_some();
     if !has_requested && (!config.join.retry_join.is_empty() || !config.join.start_join.is_empty()) {
         return Err(Error::Operator(format!(
@@ -67,6 +68,7 @@ pub(super) async fn check_no_cluster(world: &World, config: &Config) -> Result<(
     Ok(())
 }
 
+/// The credentials of a cluster's first server. The CA is from the backup of `init_from`, from an init file, or new.
 pub(super) async fn create_credentials(
     world: &World,
     (settings, datacenter): (&Managed, &str),
@@ -102,6 +104,7 @@ struct FirstSecrets {
     backup: Option<BackupPosition>,
 }
 
+/// Reads the CA and the rebuild key from a backup, and checks that this configuration can continue its cluster.
 async fn read_secrets(
     world: &World,
     backup: &Path,
@@ -143,9 +146,11 @@ async fn read_secrets(
 }
 
 impl HostEnrollment {
-    /// No other host can have a gossip key of an earlier attempt, because no client was served.
+    /// Prepares the first server: it bootstraps Raft, and gets a new gossip key. No other host can have the key of an
+    /// earlier attempt, because no client was served.
     pub(super) async fn prepare_init(&mut self, config: &mut Config) -> Result<()> {
         config.bootstrap = true;
+        // The backup's rebuild key endorses this server, so that the client agents of the old cluster can trust it.
         if let Some(signer) = self.rebuild_key().filter(|_| self.settings.init_from.is_some()) {
             probe!("a server rebuilds a cluster with the CA of a backup");
             let endorsements =
@@ -164,6 +169,7 @@ impl HostEnrollment {
     /// Writes the admin token, the CA, this host and the roll to the log. It comes before any client is served, who could
     /// otherwise take the first token with `acl bootstrap`.
     pub async fn commit_init(&self, store: &Store) -> Result<()> {
+        // `admin` is the accessor id and the secret of the first token. It is set only until `-init` has finished.
         let HostCredentials { identity, secret, ca: Some(ca), ca_key: Some(key), admin: Some(admin), .. } =
             &self.credentials
         else {

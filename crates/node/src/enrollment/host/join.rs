@@ -168,7 +168,9 @@ impl HostEnrollment {
             secret: self.credentials.secret.clone(),
             key: self.authenticators.presented().key.clone(),
         };
+        // A host that has enrolled before first tries its stored secret and key, without a join token.
         if self.credentials.ca.is_some() {
+            // Set if an earlier attempt to join again was interrupted. The servers may have recorded this secret.
             let pending = self.credentials.next_secret.clone();
             let error = match self.request(via, &claim, None).await {
                 Err(error @ (EnrollError::NotEnrolled | EnrollError::Revoked)) => error,
@@ -182,6 +184,8 @@ impl HostEnrollment {
             if join_secret.is_none() && pending.is_none() {
                 return Err(error);
             }
+            // Join again with a new secret and key. They are stored before they are used, so a crash does not lose
+            // them.
             let key = self.credentials.next_key.as_ref().and_then(|key| HostKey::from_pem(&key.0));
             claim.key = key.unwrap_or_else(|| HostKey::generate(&self.world));
             claim.secret = pending.unwrap_or_else(|| Secret(self.world.entropy.uuid().to_string()));
@@ -193,6 +197,7 @@ impl HostEnrollment {
         Ok((claim, response))
     }
 
+    /// Sends one request to enroll: to this server's own issuer, or to other servers.
     async fn request(
         &self,
         via: EnrollmentRoute,

@@ -158,7 +158,7 @@ impl HostEnrollment {
         servers.iter().map(ToString::to_string).chain(names.cloned())
     }
 
-    /// A fork must not call the servers of its original.
+    /// Forgets the stored addresses of servers, because a fork must not call the servers of its original.
     pub async fn forget_servers(&mut self) -> Result<()> {
         self.update(|credentials| credentials.servers.clear()).await
     }
@@ -176,7 +176,7 @@ impl HostEnrollment {
         self.authenticators.set_ports(server.clone(), keyring.authenticator())
     }
 
-    /// The same for the WAN port of a server.
+    /// Like `protect_ports`, for the WAN port of a server.
     pub fn protect_wan_port(&self, authenticator: &PeerAuthenticator) -> Result<()> {
         self.authenticators.set_wan_port(authenticator.clone())
     }
@@ -223,7 +223,7 @@ impl HostEnrollment {
         );
     }
 
-    /// Empty until the host has enrolled.
+    /// The ACL token of this host's agent. Empty until the host has enrolled.
     pub fn agent_token(&self) -> Secret {
         if self.credentials.ca.is_none() {
             return Secret::default();
@@ -274,12 +274,13 @@ async fn open_trust_store(world: &World, dir: &Path, credentials: &HostCredentia
     if !is_server {
         // Gossip reports a file that cannot be read.
         let last_cluster = raft::read_id(world, dir, "last-cluster-id").await.unwrap_or_default();
-        // An agent that named no cluster would enroll with a recovered copy at once.
+        // Without a cluster to name in its requests, the agent would enroll with a recovered copy at once.
         hosts.set_cluster(last_cluster.or(credentials.cluster));
     }
     hosts
 }
 
+/// Loads this host's credentials, or creates and stores new ones: to move in place, to join, or to create a cluster.
 async fn open_credentials(
     world: &World,
     config: &Config,

@@ -19,6 +19,8 @@ use crate::secret::Secret;
 use crate::tls::enrollment::host::Proof;
 
 impl HostEnrollment {
+    /// Checks that a new join token with an unknown CA is of this host's cluster, by asking the servers in the token.
+    ///
     /// # Errors
     /// [`Error::Operator`] unless the token is of this host's cluster.
     pub(super) async fn check_join_token(&self) -> Result<()> {
@@ -41,16 +43,19 @@ impl HostEnrollment {
         )))
     }
 
+    /// Whether this host has enrolled, and has since got a join token with a CA that it does not know.
     fn is_doubtful(&self, token: &JoinToken) -> bool {
         let credentials = &self.credentials;
         let is_known = token.fingerprint == credentials.identity.fingerprint
             || credentials.fingerprints.contains(&token.fingerprint);
-        // Such a token names a CA of the primary datacenter, and a host that has joined never uses it.
+        // A token of the primary datacenter for this one names the primary's CA, and a host that has joined never uses
+        // it.
         let is_unused = primary_of(token).is_some() && token.datacenter == credentials.identity.datacenter;
         credentials.ca.is_some() && !is_known && !is_unused && self.has_new_join_token()
     }
 
-    /// Sends no secret. A server evaluates an enrollment only if that names its own cluster.
+    /// Whether the server at this address belongs to `cluster`. It gets a request with an empty secret. Only a server
+    /// of the named cluster evaluates that, and so refuses it as not enrolled or as revoked.
     async fn is_server_of(&self, cluster: Uuid, server: SocketAddr) -> Result<bool> {
         let presented = self.authenticators.presented();
         let mut request = self.enroll_request(Secret::default(), &presented.key, None).await?;

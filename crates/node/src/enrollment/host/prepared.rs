@@ -17,6 +17,8 @@ use crate::rpc::enrollment::exchange::enroll_host;
 use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof};
 use crate::world::World;
 
+/// Whether this server creates the cluster: only while the file is recent, and no server responds at any address.
+///
 /// # Errors
 /// [`Error::Operator`] if the clock cannot tell the age of the file.
 pub(super) async fn creates_cluster(world: &World, config: &Config, file: &InitFile) -> Result<bool> {
@@ -37,8 +39,8 @@ pub(super) async fn creates_cluster(world: &World, config: &Config, file: &InitF
     let (token, join) = (&file.for_servers, &config.join);
     let name = server_name(&token.datacenter);
     let presented = HostCertificate::new(&HostKey::generate(world), "", &EndorsementChain::default().encode(), true)?;
-    // The handshake is the response, so no request is sent. Any CA counts, because the cluster may have replaced this
-    // one.
+    // A finished handshake shows that a server runs, so `check` fails it and no request is sent. Any CA counts, because
+    // the cluster may have replaced that of the file.
     let has_responded = AtomicBool::new(false);
     let check = |_: &Proof| {
         has_responded.store(true, Relaxed);

@@ -21,7 +21,7 @@ const RENEWAL_POLL: Duration = Duration::from_secs(5);
 const HOST_REFRESH: Duration = Duration::from_secs(10 * 60);
 
 impl HostEnrollment {
-    /// Runs until it is dropped.
+    /// Calls `renew_once` every few seconds, and soon after each notice of the leader. Runs until it is dropped.
     pub(super) async fn renew(
         mut self: Box<Self>,
         gossip: Gossip,
@@ -30,7 +30,7 @@ impl HostEnrollment {
     ) {
         let (world, mut notices) = (self.world.clone(), self.authenticators.hosts.notices());
         notices.mark_changed();
-        // Until then, this host need not enroll with other servers again.
+        // Until this time, the host need not enroll with other servers again. `None` if it must.
         let mut confirmed_until = None;
         loop {
             let notice = notices.has_changed().unwrap_or_default().then(|| *notices.borrow_and_update()).flatten();
@@ -43,10 +43,12 @@ impl HostEnrollment {
                 self.authenticators.hosts.acknowledge(version);
             }
             world.problems().observe(ProblemKind::RenewalFailed, "the credentials of this host", &outcome);
-            // Whoever has the gossip key may be able to send notices.
+            // Always pause, because whoever has the gossip key may be able to send a flood of notices.
             world.sleep(limits::ENROLLMENT_RETRY).await;
+            // Up to half of the interval, so that hosts do not act together.
             let jitter = RENEWAL_POLL / 100 * world.entropy.below(50) as u32;
             if world.timeout(RENEWAL_POLL - jitter, notices.changed()).await.is_some() {
+                // `changed` has marked the notice as seen, but the next pass must find it.
                 notices.mark_changed();
             }
         }
@@ -109,6 +111,7 @@ impl HostEnrollment {
             match self.enroll(keyring, EnrollmentRoute::Servers(notice.map(|notice| notice.sender))).await {
                 Ok(version) => {
                     probe!(is_isolated, "a host without a live server enrolls again");
+                    // Up to half of the interval, so that hosts do not enroll together.
                     let jitter = HOST_REFRESH / 100 * self.world.entropy.below(50) as u32;
                     *confirmed_until = Some(now + (HOST_REFRESH - jitter));
                     outcome = Ok(Some(version));

@@ -30,16 +30,19 @@ impl HostEnrollment {
     ) -> EnrollResult {
         let presented = HostCertificate::new(key, "", &EndorsementChain::default().encode(), true)?;
         let (mut failures, mut round) = (Vec::new(), EnrollmentRound::default());
+        // Ask the addresses that this host knows, and then those to which a fork has invited it.
         let dialed = self.dialed_addresses(&mut failures).await;
         let invitation = self.authenticators.hosts.invitation();
         let invited = invitation.servers.into_iter().filter(|server| !dialed.contains(server));
         let mut servers = Vec::from_iter(dialed.iter().copied().chain(invited));
         servers.sort_by_key(|server| Some(server.ip()) != first);
+        // Each round asks every server once. `next_step` decides whether another round follows, and for which cluster.
         let mut step = FollowStep::Request(AcceptedCluster::Original);
         for finished_rounds in 1.. {
             let FollowStep::Request(wanted) = step else { break };
             let last = std::mem::take(&mut round);
             request.cluster = self.cluster();
+            // Ask only the forks of the last round. The request names no cluster, so that they decide it.
             if wanted == AcceptedCluster::Fork {
                 (request.cluster, servers) = (None, last.forks());
             }
@@ -66,6 +69,7 @@ impl HostEnrollment {
         Err(EnrollError::Unavailable(format!("{failures}. Check that a server runs there, and that its port is open")))
     }
 
+    /// Whether `operator unfollow` has taken this host back from the cluster of the response.
     async fn has_rejected(&self, response: &EnrollResponse) -> bool {
         let Some(fork) = response.cluster else { return false };
         FormerCluster::has_rejected(&self.world, &self.settings.dir, fork).await
@@ -77,7 +81,8 @@ impl HostEnrollment {
         self.issuer.as_ref().and_then(|issuer| issuer.cluster()).or(self.authenticators.hosts.cluster())
     }
 
-    /// Sends the request to one server. `None` if that does not decide. The round then has the reason.
+    /// Sends the request to one server. `None` if that server does not decide, and then `round` has the reason.
+    /// `is_dialed` says that the address comes from this host or its operator, and not only from an invitation.
     async fn call_server(
         &self,
         server: SocketAddr,
@@ -118,8 +123,10 @@ impl HostEnrollment {
         Ok(None)
     }
 
-    /// Two recoveries from the same data get their ids in a random order, so their rolls tell which is the later one.
+    /// Whether a response comes from a cluster that this host's cluster has replaced by a recovery.
     fn is_from_lost_cluster(&self, response: &EnrollResponse) -> bool {
+        // Two recoveries from the same data get their ids in a random order, so their rolls tell which is the later
+        // one. A `recovered_at` of 0 means that the cluster was never recovered.
         let rolls = self.authenticators.hosts.roll().zip(response.roll.as_ref());
         let is_current = rolls.is_some_and(|(ours, theirs)| theirs.0.recovered_at >= ours.recovered_at.max(1));
         !is_current && self.cluster().zip(response.cluster).is_some_and(|(ours, theirs)| rpc::supersedes(ours, theirs))

@@ -33,7 +33,7 @@ pub(super) struct EnrollmentApplicant<'a> {
     pub request: &'a EnrollRequest,
 }
 
-/// After all but the last, the issuer decides again.
+/// What the issuer does next. `Issue` ends the enrollment. The others are writes, after which it decides again.
 pub(super) enum EnrollmentDecision {
     /// Uses a join token.
     Join(Command),
@@ -176,7 +176,7 @@ fn serve(
         return Ok(EnrollmentDecision::Issue(HostRecord::default()));
     };
 
-    // What it brings may revoke this very host, so that comes before it gets anything.
+    // The revocations that the host brings may include its own, so they are stored before it gets anything.
     if let Some(revocations) = missed_revocations(state, applicant.request) {
         probe!("a host brings a recovered cluster the roll that it has missed");
         return Ok(EnrollmentDecision::Write(RollChange::Repeat(revocations.clone()).into()));
@@ -197,7 +197,8 @@ pub(super) fn missed_revocations<'a>(state: &State, request: &'a EnrollRequest) 
     attestation.is_new(revocations, state).then_some(revocations)
 }
 
-/// Only a decision about this host undoes its revocation, and no join token that it had anyway or that all hosts get.
+/// Checks that a join token may readmit a revoked host. That takes an operator's decision about this very host. So a
+/// token from before the last revocation does not count, nor does one that a file gives to all hosts.
 fn check_readmission(row: &RollRow, token: &JoinTokenRow, request: &EnrollRequest) -> Result<(), EnrollError> {
     let cure = if row.older_tokens.contains(&token.hash) {
         "its join token is older than the last revocation: stop it, or restart it with a new join token"
@@ -229,7 +230,8 @@ fn check_name(state: &State, members: &[GossipMember], host: &HostRow, source: I
     if let Some(alive) =
         namesakes.iter().find(|member| !matches!(member.life, MemberStatus::Failed | MemberStatus::Left))
     {
-        // Behind NAT, a host could never move in place. Until the roll, its gossip key lets it pose as any member anyway.
+        // The request must come from the member's address, except during a move to join tokens: a host behind NAT could
+        // never move otherwise, and until the roll its gossip key lets it pose as any member anyway.
         let is_there = alive.address.ip() == source || EnrollmentView::of(state).is_moving();
         let is_applicant = owner.is_none() && alive.id == host.id && is_there;
         return if is_applicant { Ok(()) } else { Err(taken.into()) };
@@ -243,6 +245,7 @@ fn check_name(state: &State, members: &[GossipMember], host: &HostRow, source: I
     if state.catalog().node(&host.name).is_some() && health.is_none() {
         return Err(taken.into());
     }
+    // `host.joined` is the present time, so this asks whether the owner has joined within `NAME_RESERVATION`.
     let is_starting =
         owner.is_some_and(|owner| u128::from(host.joined.saturating_sub(owner.joined)) < NAME_RESERVATION.as_millis());
     if is_starting || health.is_some_and(|status| status != CheckStatus::Critical) {

@@ -92,7 +92,8 @@ impl CredentialIssuer {
         })
     }
 
-    /// `key` is the one that the host has proven.
+    /// Authenticates or admits a host, and builds its credentials. `key` is the one that it has proven in the
+    /// handshake.
     pub(super) async fn issue(
         &self,
         source: IpAddr,
@@ -100,7 +101,8 @@ impl CredentialIssuer {
         request: EnrollRequest,
     ) -> Result<EnrollResponse, EnrollError> {
         if request.cluster.is_some() && request.cluster != self.store.cluster_id() {
-            // The revocations that a recovery has missed must not wait until the host follows.
+            // The host belongs to another cluster, perhaps to the original of this one. Store the revocations that it
+            // brings and that a recovery has missed, without waiting until the host follows.
             if self.store.read_local(|state| missed_revocations(state, &request).is_some()) {
                 let request = EnrollRequest { join_secret: None, ..request };
                 let _ = Box::pin(self.authenticate(source, &key, &request)).await;
@@ -110,7 +112,7 @@ impl CredentialIssuer {
         let (HostRecord { roll, agent_token, since }, ca, other_cas) =
             Box::pin(self.authenticate(source, &key, &request)).await?;
         let presented = self.authenticators.presented();
-        // A server that has joined after the first roll needs this one's word for the hosts that have an older roll.
+        // Endorse a server that has joined after the first roll, so that hosts with an older roll recognize it.
         let needs_word = since > 0 && key != presented.key.public();
         let endorsements =
             needs_word.then(|| Base64Encoded(presented.endorsements.extended(&presented.key, request.id, key, since)));
@@ -160,15 +162,15 @@ impl CredentialIssuer {
         }
         let world = self.store.raft().world_with_cluster_time();
         let host = messages::new_host(&world, &request.identity, request.id, &request.host_secret);
-        // A host can need a join, then its key, then a token. It can bring revocations, and the last pass finds all
-        // done.
+        // Five passes: at most four writes (the join, the key, missed revocations, an ACL token), and one that finds
+        // all done.
         for _ in 0..5 {
             let state = self.store.read_once(&ReadOptions::default(), State::clone).await?.value;
             let state = state.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?;
             let members = self.members.borrow().clone();
             let applicant = EnrollmentApplicant { host: &host, proven_key: key, source, request };
             match decide(&state, (self.store.cluster_id(), &members), &applicant)? {
-                // From the state of the roll, so that the host's acknowledgement covers the CAs.
+                // The CAs come from the same state as the roll, so a host that acknowledges the roll has those CAs too.
                 EnrollmentDecision::Issue(record) => {
                     let ca = state.cluster_ca().ok_or_else(|| EnrollError::Unavailable("it has no CA".into()))?;
                     return Ok((record, ca.clone(), EnrollmentView::of(&state).rotation().other_cas()));

@@ -42,7 +42,7 @@ pub(super) struct RollAnnouncer<'a> {
     store: &'a Store,
     gossip: &'a Gossip,
     notices: &'a RollAcknowledgements,
-    /// The members that have all acknowledged this version.
+    /// The last list of members and version of the roll for which no acknowledgement was missing.
     settled: (GossipMembers, u64),
 }
 
@@ -59,6 +59,7 @@ impl LeaderDuty for RollAnnouncer<'_> {
         let waiting = self.notices.waiting_for(&members, version);
         if waiting.is_empty() {
             let mut acknowledged = self.notices.acknowledged.locked();
+            // Forget the acknowledgements of hosts that are no members any more.
             *acknowledged = members.iter().filter_map(|it| Some((it.id, *acknowledged.get(&it.id)?))).collect();
             self.settled = (members, version);
             return Ok(());

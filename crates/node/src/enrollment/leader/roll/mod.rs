@@ -49,7 +49,7 @@ impl LeaderDuty for RollUpdater<'_> {
     const PERIOD: Duration = limits::ROLL_POLL;
 
     async fn step(&mut self, term: u64) -> Result<()> {
-        // In this order, the state is at least as new as the membership.
+        // Read Raft's membership first, so that the state is at least as new as it.
         let servers = self.store.raft().servers(true).await?;
         let (state, members) = (self.store.read_local(State::clone), self.gossip.members());
         let row = EnrollmentView::of(&state).roll();

@@ -41,6 +41,7 @@ struct StepWait {
     without_keys: Option<BTreeSet<Uuid>>,
     /// The other datacenters that may have such members.
     datacenters: Option<Vec<String>>,
+    /// When the wait has ended, and the pause before the next step has begun.
     ended: Option<Instant>,
 }
 
@@ -72,9 +73,11 @@ impl LeaderDuty for RotationDriver<'_> {
         };
         let view = EnrollmentView::of(&state);
         let (row, Some(roll)) = (view.rotation(), view.roll()) else { return Ok(()) };
+        // The rotation has moved on since the local read. The next poll begins anew.
         if row.position() != applied.position() {
             return Ok(());
         }
+        // Continue the wait of the last poll, unless the term or the step has changed.
         let (position, began) = ((term, row.position()), self.store.world().clock.now());
         let mut wait = match self.wait.take() {
             Some(wait) if wait.position == position => wait,
@@ -165,6 +168,8 @@ impl<'a> RotationDriver<'a> {
         Ok(())
     }
 
+    /// Counts the enrolled hosts that are alive and have both this `version` of the roll and the step's gossip keys.
+    /// Names the live ones that lack either, and the datacenters that lack the keys.
     fn progress(&self, state: &State, version: u64, wait: &StepWait) -> RotationProgress {
         let members = self.gossip.members();
         let alive = BTreeSet::from_iter(members.iter().filter(|it| it.life == MemberStatus::Alive).map(|it| it.id));
@@ -189,7 +194,8 @@ impl<'a> RotationDriver<'a> {
         let local = all.iter().find(|(member, _)| member.id == self.store.identity().id).map(|(_, held)| held);
         let Some(Ok(local)) = local else { return Err(Error::Retry("this server is no member of gossip yet".into())) };
         let is_complete = |held: &Vec<Vec<u8>>| key_changes(step, key, held).is_empty();
-        // Whoever differs although it has just heard this server has keys that no server knows, as after a recovery.
+        // `keys` has just sent this server's keys to all. A member that still differs has changes that no server knows,
+        // as after a recovery, so overrule those.
         let differing =
             Vec::from_iter(all.iter().filter_map(|(_, held)| held.as_ref().ok()).filter(|it| !is_complete(it)));
         if step >= RotationStep::Use && is_complete(local) && !differing.is_empty() {
@@ -202,7 +208,7 @@ impl<'a> RotationDriver<'a> {
             probe!(matches!(change, KeyringOperation::Use), "a rotation switches to its gossip key");
             probe!(matches!(change, KeyringOperation::Remove), "a rotation removes an old gossip key");
             match self.gossip.change_keys(change, key).await {
-                // Some members have not responded.
+                // `Retry` means that the change is made, but some members have not responded.
                 Ok(()) | Err(Error::Retry(_)) => {}
                 Err(error) => return Err(error),
             }

@@ -62,7 +62,7 @@ pub(super) fn is_overlap_over(rotation: &RotationRow, now: u64) -> bool {
     rotation.former.iter().any(|former| former.until <= now)
 }
 
-/// What a node with these keys lacks in a step. It uses the first of them.
+/// The changes that a node with the keys `held` still needs for this step. It uses the first of those keys.
 pub(super) fn key_changes<'a>(
     step: RotationStep,
     new: &'a [u8],
@@ -70,6 +70,7 @@ pub(super) fn key_changes<'a>(
 ) -> Vec<(KeyringOperation, &'a [u8])> {
     let mut changes = Vec::new();
     if !held.iter().any(|key| key == new) {
+        // Make room for the new key if the keyring is full.
         changes.extend(held.iter().skip(limits::KEYS - 1).map(|unused| (KeyringOperation::Remove, &unused[..])));
         changes.push((KeyringOperation::Install, new));
     }
