@@ -153,13 +153,15 @@ impl AgentTokenStore {
         parts.stored.clone()
     }
 
-    /// Keeps the issued token from replacing the default token, and from showing more names in DNS.
+    /// For a host that was enrolled in place: the token that the cluster has issued serves only as the agent token, and
+    /// only if there is no default token. So DNS shows no more names than before.
     pub fn prefer_own(&self) {
         self.change(|parts| parts.prefers_own = true);
     }
 }
 
 impl TokensBySource {
+    /// The tokens in effect: those from the API override the configured ones, which override the issued ones.
     fn together(&self) -> TokensByPurpose {
         let mut merged = self.configured.clone();
         merged.extend(self.stored.clone());
@@ -169,6 +171,7 @@ impl TokensBySource {
             together.retain(|purpose, _| *purpose == AgentTokenPurpose::Agent && !has_default);
         }
         together.extend(merged);
+        // An empty token is dropped last, so it also removes the one that it overrides.
         together.retain(|_, secret| !secret.0.is_empty());
         together
     }
@@ -180,7 +183,7 @@ pub const TOKENS: &str = "tokens";
 /// With this file, the operator of a server allows another first token. It contains the index of the last one.
 pub const RESET: &str = "acl-bootstrap-reset";
 
-/// The index in the file, if there is a file.
+/// The index in the file `acl-bootstrap-reset`. `None` if the file is missing or holds no number.
 pub async fn reset(world: &World, dir: &Path) -> Option<u64> {
     let written = small::read(world, &dir.join(RESET)).await.ok().flatten()?;
     quorate_base::text::decode(&written).ok()?.trim().parse().ok()

@@ -40,6 +40,7 @@ pub(super) async fn read(agent: &AgentInner, node: &str, token: &Secret) -> Resu
         None => agent.servers.read_node(node, token).await?,
     });
     let counts = view.seen.catalog.counts();
+    // Only a complete view of an existing node is cached. A refreshed copy keeps its time of expiry.
     if !view.filtered && counts.nodes > 0 {
         let entry = CachedNode {
             expires: copy.map_or(now + limits::FULL_SYNC_INTERVAL, |copy| copy.expires),

@@ -30,8 +30,8 @@ const COMPARISON_PAUSE: Duration = Duration::from_secs(1);
 /// The service of the servers, which the leader registers.
 pub(super) const CONSUL: &str = "consul";
 
-/// The commands that write these items to the catalog, each with the items that it covers. The token of the least
-/// item counts for a command: that of the service, if it has one.
+/// The commands that write these items to the catalog, each with the items that it covers. A command is sent with the
+/// token of its least item in the order of `RegistrationId`: that of the service, if it has one.
 pub(super) fn commands(
     local: &LocalState,
     node: &Node,
@@ -307,6 +307,7 @@ impl SyncBatch {
         SyncBatch { credential: local.credential(&lead), items, lead, command }
     }
 
+    /// Sends the command with its own token. If that is denied, tries other tokens, and at last sends only the checks.
     async fn send(&self, agent: &AgentInner) -> Result<(), SyncError> {
         let token = self.credential.resolve(&agent.tokens);
         agent.world.fault_point(FaultPoint::SyncWrite).await?;
@@ -316,12 +317,14 @@ impl SyncBatch {
             return outcome;
         }
         let agent_token = Credential::AGENT.resolve(&agent.tokens);
+        // The token for a second attempt, if one can help.
         let retry = match (&self.command, &self.lead) {
             // The maintenance of the node must outlive the token of the operator who has begun it.
             (Command::Register(_), RegistrationId::Check(id)) if id == NODE_MAINTENANCE => {
                 (agent_token != token).then_some(agent_token)
             }
-            // The token of a service cannot create the node, and the leader may not have done so yet.
+            // The token of a service cannot create the node, and the leader may not have done so yet. So after the
+            // first denial, register the node with the agent's token, and repeat the command.
             (Command::Register(_), _) => {
                 let node = CatalogRegistration { node: agent.node.clone(), ..CatalogRegistration::default() };
                 let first = agent.refused().reason(&self.lead).is_none();
@@ -329,6 +332,7 @@ impl SyncBatch {
                 (first && agent_token != token && agent.servers.sync(command, &agent_token).await.is_ok())
                     .then_some(token)
             }
+            // A deregistration was denied to the agent's token. The token that the item had may be allowed.
             _ => {
                 let former = agent.local().former_credential(&self.lead);
                 former.map(|former| former.resolve(&agent.tokens)).filter(|former| *former != token)
@@ -344,12 +348,13 @@ impl SyncBatch {
         if self.bring_back(agent).await? {
             return Ok(());
         }
+        // The registration stays denied, but the catalog should still learn the status of its checks.
         self.report_health(agent).await?;
         outcome
     }
 
-    /// Sends a denied service with the agent's own token. The servers accept that if the service has left with this node,
-    /// and has not changed since.
+    /// Sends a denied service with the agent's own token, and returns whether that has worked. The servers accept it if
+    /// the service has left the catalog with this node, and has not changed since.
     async fn bring_back(&self, agent: &AgentInner) -> Result<bool, SyncError> {
         let agent_token = Credential::AGENT.resolve(&agent.tokens);
         if !matches!((&self.command, &self.lead), (Command::Register(_), RegistrationId::Service(_))) {
@@ -367,7 +372,8 @@ impl SyncBatch {
     async fn report_health(&self, agent: &AgentInner) -> Result<(), SyncError> {
         let Command::Register(denied) = &self.command else { return Ok(()) };
         let agent_token = Credential::AGENT.resolve(&agent.tokens);
-        // If the catalog has refused a service, it may have an older address for it, about which a success says nothing.
+        // If the catalog has refused a service, it may have an older address for it, about which a passing check says
+        // nothing. So only the critical checks of such a service are reported.
         let is_outdated = |check: &Check| {
             let service = RegistrationId::Service(check.service_id.to_ascii_lowercase());
             denied.service.is_some() || agent.refused().reason(&service).is_some()
@@ -433,7 +439,8 @@ pub(super) async fn sync_changes(agent: Opaque<AgentInner>) {
         }
         owed.retain(|item| agent.local().is_unsent(item));
 
-        // If the cluster did not get a failure, the services wait for the next attempt, in which the failures come first.
+        // If the cluster did not get a failing check of the node, the services must go on waiting. `Instant(0)` puts
+        // those checks at the head of the queue.
         if failures.iter().any(|item| owed.contains(item)) {
             agent.world.sleep(limits::SYNC_RETRY).await;
             for item in failures {
@@ -482,6 +489,7 @@ fn settle(agent: &AgentInner, batch: SyncBatch, outcome: Result<(), SyncError>, 
             limits::SYNC_RETRY
         }
         Err(refusal) => {
+            // A refusal ends the wait of the callers, unless it hit checks that were sent without their services.
             let services = left_out(&agent.local(), &items);
             if services.is_empty() {
                 owed.retain(|item| !items.contains(item));
@@ -529,6 +537,7 @@ struct CleanupSchedule {
 }
 
 impl CleanupSchedule {
+    /// Whether a removal is due. If so, it counts as done now.
     fn is_due(&mut self, node: &Node, catalog: &Catalog, epoch: u64, now: Instant) -> bool {
         // If another node has this name in the catalog now, the registrations belong to that node.
         let ours = catalog.node(&node.name).is_some_and(|row| row.node.id == node.id);

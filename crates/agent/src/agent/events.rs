@@ -31,6 +31,7 @@ pub(super) async fn hear(agent: Opaque<AgentInner>, mut recent: watch::Receiver<
     loop {
         let new: Vec<Arc<GossipUserEvent>> = {
             let recent = recent.borrow_and_update();
+            // `recent.count` counts all events so far, but the list keeps only the latest. The new ones are at its end.
             let new = usize::try_from(recent.count - count).unwrap_or(usize::MAX).min(recent.events.len());
             count = recent.count;
             recent.events.iter().skip(recent.events.len() - new).cloned().collect()
@@ -52,7 +53,8 @@ pub(super) async fn hear(agent: Opaque<AgentInner>, mut recent: watch::Receiver<
 /// The name and the tags of a service.
 type TaggedService = (String, Vec<String>);
 
-/// Patterns can take long, so they run on another thread, and without the lock of the services.
+/// The events whose patterns match this node. Patterns can take long, so they run on another thread, and without the
+/// lock of the services.
 async fn select(agent: &AgentInner, mut events: Vec<Arc<GossipUserEvent>>) -> Vec<Arc<GossipUserEvent>> {
     let needs_services = events.iter().any(|event| !event.service.is_empty());
     if !needs_services && events.iter().all(|event| event.node.is_empty()) {

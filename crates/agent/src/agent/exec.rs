@@ -80,6 +80,7 @@ struct ExecContext {
     tokens: Arc<AgentTokenStore>,
 }
 
+/// Runs the command of each new event of `quorate exec`, up to `limits::EXECS` at a time.
 async fn follow_events(context: &ExecContext, mut events: watch::Receiver<UserEvents>) {
     let (mut heard, mut running) = (BTreeSet::<Uuid>::new(), FuturesUnordered::new());
     loop {
@@ -96,6 +97,7 @@ async fn follow_events(context: &ExecContext, mut events: watch::Receiver<UserEv
                 }
             });
         }
+        // Only the ids that the list still has are remembered, which bounds the set.
         heard = now.iter().map(|event| event.id).collect();
         tokio::select! {
             changed = events.changed() => if changed.is_err() {
@@ -117,7 +119,7 @@ async fn run_event(context: &ExecContext, payload: &[u8]) -> Result<()> {
     let job: Job = decode::read(&job.value, Unknown::Ignored).map_err(unreadable)?;
     let (words, input) = words(&job, |line| users_shell_command(&context.world, line)).map_err(Error::Request)?;
     let mut responses = ResponseSender { http, node: &context.node, call, printed: 0 };
-    // After a restart the agent gets the event again.
+    // After a restart the agent gets the event again. The key `Begins` shows that it has already run the command.
     let begun = responses.http.kv_get(&responses.key(Word::Begins, 0), &ReadOptions::default()).await?.data.is_some();
     if begun || !responses.say(Word::Begins, 0, Bytes::new()).await {
         return Ok(());
@@ -189,6 +191,7 @@ async fn run(
     loop {
         match world.timeout(heartbeat, program.end()).await {
             Some(ended) => return Some(ended.map_or(FAILED, |code| code.unwrap_or(SIGNALLED))),
+            // An empty output is a heartbeat, which also shows whether the caller still waits.
             None if responses.print(Bytes::new()).await => {}
             None => {
                 tracing::info!(?words, "kills a remote command, because nobody waits for it");

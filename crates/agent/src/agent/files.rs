@@ -140,6 +140,7 @@ impl RegistrationFiles {
         };
         let size = file.size().await?;
         let text = file.read_at(0, usize::try_from(size).map_err(io::Error::other)?).await?;
+        // The text ends where the reserved zeros begin.
         let end = text.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let mut whole = end == 0 || text[end - 1] == b'\n';
         for line in text[..end].split_inclusive(|byte| *byte == b'\n') {
@@ -171,6 +172,7 @@ impl RegistrationFiles {
         if changes.is_empty() && !self.missed {
             return Ok(());
         }
+        // This stays set if the write fails or is cancelled, so that the next call writes the whole list.
         self.missed = true;
         let lines: Vec<u8> = changes.iter().flat_map(|(item, persisted)| line(item, persisted.as_ref())).collect();
         // `list` stays `None` if the write fails, because half a line may be left.
@@ -186,11 +188,13 @@ impl RegistrationFiles {
         Ok(())
     }
 
+    /// Replaces the list with these registrations, followed by zeros as room for later changes.
     async fn rewrite(
         &mut self,
         mut all: impl Iterator<Item = (RegistrationId, PersistedDefinition)> + Send,
     ) -> io::Result<()> {
         let (path, mut end, mut size) = (self.dir.join(LIST), 0, 0);
+        // `end` counts the bytes of text so far, and `size` all bytes, with the zeros.
         let mut pieces = std::iter::from_fn(|| {
             let mut piece = Vec::new();
             while piece.len() < REGISTRATIONS_PIECE
@@ -199,7 +203,8 @@ impl RegistrationFiles {
                 piece.extend(line(&item, Some(&persisted)));
             }
             end += piece.len();
-            // After the last line come as many zeros as there is text.
+            // A short piece means that the text is over. As many zeros follow as there is text, but at least the
+            // reserve. `rest` is what the file still lacks of that size, and can take several pieces.
             if piece.len() < REGISTRATIONS_PIECE {
                 let rest = end + end.max(REGISTRATIONS_RESERVE) - size;
                 piece.resize(rest.min(2 * REGISTRATIONS_PIECE), 0);
@@ -255,6 +260,7 @@ fn line(item: &RegistrationId, persisted: Option<&PersistedDefinition>) -> Vec<u
     format!("{:08x} {json}\n", crc32c::crc32c(json.as_bytes())).into_bytes()
 }
 
+/// Parses what `line` has written. `None` if the line is incomplete or damaged.
 fn change_of(line: &[u8]) -> Option<(RegistrationId, Option<PersistedDefinition>)> {
     let (sum, json) = std::str::from_utf8(line).ok()?.strip_suffix('\n')?.split_once(' ')?;
     let sum = u32::from_str_radix(sum, 16).ok()?;

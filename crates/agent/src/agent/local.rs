@@ -290,7 +290,7 @@ impl LocalState {
         Ok(())
     }
 
-    /// Takes the report of a program about its check.
+    /// Takes the status that a program reports for its TTL check, and starts the TTL anew.
     pub fn report(&mut self, id: &str, status: CheckStatus, output: &str, now: Instant) -> Result<()> {
         let key = id.to_ascii_lowercase();
         let entry = self.checks.get(&key).ok_or_else(|| unknown("check", id))?;
@@ -367,8 +367,9 @@ impl LocalState {
             .iter()
             .filter(|(id, entry)| entry.source == DefinitionSource::Configuration && !defined.contains(*id));
         let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
-        // A sidecar comes before its service.
+        // In reverse order, a sidecar goes before its service, which would otherwise have removed it already.
         gone.iter().rev().try_for_each(|id| new.deregister(id, now))?;
+        // Sidecars without a port come last, so that they take none that another service names.
         services.sort_by_key(sidecars::needs_port);
         let named = load::distinct("check", services.iter().flat_map(check_ids).chain(checks.iter().map(own_id)));
         let gone = new
@@ -406,13 +407,13 @@ impl LocalState {
         {
             let entry = &self.checks[&id];
             let what = match &entry.work {
-                // The configuration has changed. Without the check, its service would count as healthy.
+                // The command is no longer allowed. The check stays as critical, or its service would look healthy.
                 CheckMethod::Probe(probe) if let Err(refused) = self.permit(&entry.work, entry.source) => {
                     self.plan(&id, Some(now + probe.interval));
                     self.stand(&id, CheckStatus::Critical, refused.text().into(), now);
                     continue;
                 }
-                // A reload can change the limit.
+                // The limit of the output is read again, because a reload can change it.
                 CheckMethod::Probe(probe) => CheckAction::Probe(CheckProbe {
                     output: output_limit(&entry.definition, &self.rules),
                     ..probe.clone()
@@ -447,9 +448,10 @@ impl LocalState {
         Vec::from_iter(reports).into_iter().for_each(|(id, ttl)| self.expire(&id, ttl, now));
     }
 
-    /// `at` is the end of the TTL, and `within` its length.
+    /// Makes a TTL check critical. `at` is the end of its TTL, and `within` its length.
     fn expire(&mut self, id: &str, (at, within): (Instant, Duration), now: Instant) {
-        // No program could report while the agent did not run, so this time does not count.
+        // If the agent comes this late, it was paused, and no program could report. So the check gets that time back,
+        // up to one TTL.
         let late = now.since(at);
         if late > limits::LATE_MIN {
             return self.plan(id, Some(now + late.min(within)));
@@ -459,7 +461,7 @@ impl LocalState {
         self.stand(id, CheckStatus::Critical, output, now);
     }
 
-    /// Takes the result of a check that was due.
+    /// Takes the result of a check and plans its next run, unless the check was redefined since `run` was handed out.
     pub fn record_result(&mut self, id: &str, run: u64, result: ProbeResult, now: Instant) {
         let Some(entry) = self.checks.get_mut(id).filter(|entry| entry.run == run) else { return };
         let interval = match &entry.work {
@@ -551,6 +553,7 @@ impl LocalState {
             self.list(id, LocalCheck { check, definition, source, ..old });
             return;
         }
+        // Plan the first run. An alias of local checks needs none, because `follow` updates it with each change.
         entry.next = match &entry.work {
             CheckMethod::Report { within } => Some(now + *within),
             // If the definition has no status, the first run comes soon.
@@ -562,6 +565,7 @@ impl LocalState {
             CheckMethod::Follow { .. } | CheckMethod::Nothing => None,
         };
         self.changes += 1;
+        // With a new number, the result of a run of the old definition is ignored.
         entry.run = self.changes;
         entry.critical = entry.critical.or((entry.check.status == CheckStatus::Critical).then_some(now));
         self.list(id, entry);
@@ -649,7 +653,7 @@ impl LocalState {
         }
     }
 
-    /// Sets the status and output of a check.
+    /// Sets the status and output of a check, marks the aliases that follow it as stale, and schedules its sync.
     fn stand(&mut self, id: &str, status: CheckStatus, output: String, now: Instant) {
         let mut output = if self.rules.discard_output { String::new() } else { output };
         output.truncate(output.floor_char_boundary(limits::MAX_CHECK_OUTPUT));
@@ -669,7 +673,7 @@ impl LocalState {
             if entry.status_changes.len() > STATUS_CHANGES {
                 entry.status_changes.pop_front();
             }
-            // Only the program knows the status of this check, and it reports it only once.
+            // Store the status of a TTL check: after a restart, no probe could find it out again.
             if matches!(entry.work, CheckMethod::Report { .. }) {
                 self.mark_unpersisted(RegistrationId::Check(id.into()));
             }
@@ -769,11 +773,13 @@ fn soon(node: &str, id: &str, interval: Duration, now: Instant) -> Instant {
 fn point(node: &str, id: &str, interval: Duration, after: Instant) -> Instant {
     let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
     let (interval, offset) = (nanos(interval).max(1), nanos(share(node, id, interval)));
+    // The check runs at `offset` past each multiple of `interval`. `over` is the time from the last such moment to
+    // `after`. Adding `interval` keeps the subtraction from going below zero.
     let over = (after.0 % interval + interval - offset % interval) % interval;
     after + Duration::from_nanos(interval - over)
 }
 
-/// A part of a duration that differs for each check and node.
+/// A fraction of `time`, from 0 to all of it, that a hash of the node and the check's id chooses.
 fn share(node: &str, id: &str, time: Duration) -> Duration {
     let hash = XxHash3_128::oneshot(format!("{node}\0{id}").as_bytes()) as u32;
     time.mul_f64(f64::from(hash) / f64::from(u32::MAX))

@@ -130,6 +130,7 @@ fn is_left_out(server: bool, service: &ServiceDefinition) -> bool {
         .is_err()
 }
 
+/// Starts syncing to the catalog once every probe has a first result, or after `timeout`.
 async fn sync_after_first_results(agent: Opaque<AgentInner>, timeout: Duration) {
     let deadline = agent.world.clock.now() + timeout;
     while agent.world.clock.now() < deadline && agent.local().awaits_first_results() {
@@ -199,8 +200,8 @@ impl Agent {
         Agent::launch(world, setup, Duration::ZERO).await
     }
 
-    /// The same in place of a Consul agent, which stores no results of probes. The first sync waits for them. Otherwise it
-    /// would make all healthy services of the catalog critical for a moment.
+    /// Like `open`, but in place of a Consul agent, which stores no results of probes. The first sync waits for them.
+    /// Otherwise it would make all healthy services of the catalog critical for a moment.
     ///
     /// # Errors
     /// As [`Agent::open`].
@@ -214,6 +215,7 @@ impl Agent {
         let mut local = LocalState::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
         let [on_server, on_client] = REGISTRATION_MEMORY_DIVISORS;
         local.limit_memory(NodeMemory::of(world).bytes() / if server { on_server } else { on_client });
+        // Load the stored registrations and the configuration, and give the checks their status from the last run.
         let (mut stored, mut states) = (Vec::new(), files::CheckStates::new());
         let files = match dir {
             None => None,
@@ -283,7 +285,7 @@ impl Agent {
         self.register_all(Registration { service, sidecar: None }, replace_checks).await
     }
 
-    /// The same for a service that can have a sidecar.
+    /// Like `register`, for a service that can have a sidecar.
     pub async fn register_all(&self, all: Registration, replace_checks: bool) -> Result<(), RegistrationError> {
         let item = RegistrationId::Service(all.service.own_id().to_ascii_lowercase());
         self.register_item(item, |local, now| {
@@ -300,6 +302,7 @@ impl Agent {
         item: RegistrationId,
         register: impl FnOnce(&mut LocalState, Instant) -> Result<(), RegistrationError>,
     ) -> Result<(), RegistrationError> {
+        // An item that the cluster has refused is sent again at once, even if its definition has not changed.
         let retry = self.inner.refused().remove(&item);
         self.change(|local, now| {
             if retry {
@@ -349,7 +352,8 @@ impl Agent {
         let upto = self.apply(|local, now| {
             let before = local.changes();
             local.report(id, status, output, now)?;
-            // A report that only renews the TTL does not wait for other items, which can be stuck without a leader.
+            // The number of the change to wait for. A report that only renews the TTL waits just for this check's last
+            // change, and not for other items, which can be stuck without a leader.
             Ok(local.check(id).map(|check| check.last_change).filter(|last| *last <= before).unwrap_or(local.changes()))
         })?;
         self.commit((), upto).await
@@ -431,6 +435,7 @@ impl Agent {
         self.commit(done, upto).await
     }
 
+    /// Makes a change in memory, if the precondition of this handle allows it.
     fn apply<T>(
         &self,
         change: impl FnOnce(&mut LocalState, Instant) -> Result<T, RegistrationError>,
@@ -441,9 +446,10 @@ impl Agent {
         })
     }
 
-    /// Stores all changes, and returns `done` when the cluster has received those up to this number.
+    /// Stores all changes, and returns `done` when the cluster has received those up to the number `upto`, or after
+    /// `SYNC_WAIT`.
     async fn commit<T>(&self, done: T, upto: u64) -> Result<T, RegistrationError> {
-        // Another task does it, because the client may disconnect.
+        // A task of its own stores them, so that a client that disconnects does not cancel the write.
         let agent = self.inner.clone();
         if let Ok(Err(error)) = self.inner.world.spawn(async move { agent.persist().await }).await {
             return Err(RegistrationError::Denied(format!(
@@ -471,15 +477,17 @@ impl AgentInner {
         let mut local = self.local();
         let next = local.next_due();
         let done = change(&mut local, self.world.clock.now());
+        // Wake the task that runs the checks, if one is now due earlier than it has planned.
         if local.next_due().is_some_and(|due| next.is_none_or(|next| due < next)) {
             self.planned.notify_one();
         }
+        // Dropping the sender closes the channel, which wakes those who wait for this service.
         for id in std::mem::take(&mut local.changed_services) {
             self.service_watches.locked().remove(&id);
         }
         let changes = local.changes();
         drop(local);
-        // Another thread can have sent a later number.
+        // Publish the number only if it is higher, because another thread can have sent a later one.
         self.changes.send_if_modified(|seen| std::mem::replace(seen, changes.max(*seen)) < changes);
         done
     }
@@ -509,7 +517,7 @@ impl AgentInner {
 
     /// Stores the status of the checks. Returns what it has stored, or `None` after an error, which is in the log.
     async fn persist_states(&self) -> Option<files::CheckStates> {
-        // The check's own files first, because they count if both differ.
+        // Store the definitions first. That of a TTL check has its status too, and wins at a start if both differ.
         let persisted = self.persist().await;
         let Some(files) = &self.files else { return Some(self.local().states_to_persist()) };
         let files = files.lock().await;

@@ -51,6 +51,7 @@ impl RemoteCatalog {
                 None => page,
             };
             let Some(next) = &all.next else { return Ok(all.into_view()) };
+            // Only the first page waits for a change, so the next ones have index 0.
             (request.index, request.after) = (0, Some(next.clone()));
             pages = Some(all);
         }
@@ -89,6 +90,7 @@ impl CatalogClient for RemoteCatalog {
         let response = self.background.invoke::<ReadNodeDelta>(&request, timeout, RetryPolicy::UntilLeaderWait).await;
         match Response::result(response)?.apply(node, copy) {
             Some(view) => Ok(view),
+            // There is no delta for this copy, so read the whole node. `Some(0)` is linearizable, and does not wait.
             None => self.read(node, (!stale).then_some(0), token).await,
         }
     }

@@ -36,8 +36,8 @@ pub(super) async fn run(agent: Opaque<AgentInner>) {
     }
 }
 
-/// How many checks may run at the same time. Each needs an open file. The listeners may use all files that they are
-/// allowed, and the log must still be able to open its next one.
+/// How many checks may run at the same time. Each needs an open file, so they get only the files that are left when all
+/// listeners are full and the log has its reserve.
 fn max_running_checks(agent: &AgentInner) -> usize {
     let node_connections =
         affordable(agent.world.disk.open_files(), NodeMemory::of(&agent.world).connections(), limits::RPC_FILES);

@@ -24,6 +24,7 @@ impl StatusTracker {
     pub fn of(check: &CheckDefinition) -> StatusTracker {
         let (passing, critical) = (check.success_before_passing, check.failures_before_critical);
         let warning = if check.failures_before_warning == 0 { critical } else { check.failures_before_warning };
+        // Both counters begin at their thresholds, so that the first result counts at once.
         StatusTracker { passing, warning, critical, good: passing, bad: critical, is_known: false }
     }
 
@@ -65,13 +66,15 @@ pub fn is_aliased(check: &Check, service: Option<&str>) -> bool {
     check.service_id.eq_ignore_ascii_case(service.unwrap_or_default()) || counts_for_services(check)
 }
 
-/// The checks of a node count for its services. Its aliases do not, because two of them would keep each other critical.
+/// Whether a check is one of the node that also counts for the aliases of its services. An alias check of the node does
+/// not, because two of them would keep each other critical.
 pub fn counts_for_services(check: &Check) -> bool {
     check.service_id.is_empty() && check.kind != "alias"
 }
 
 /// The worst status of several checks. `there` says whether their service or node exists.
 pub fn together<'a>(there: bool, checks: impl Iterator<Item = &'a Check>) -> ProbeResult {
+    // Of the checks with the worst status, the one with the lowest id is quoted.
     let worst = checks.max_by(|a, b| a.status.cmp(&b.status).then(b.id.cmp(&a.id)));
     let (status, output) = match worst {
         _ if !there => (CheckStatus::Critical, "The service or node that this check follows is not registered.".into()),

@@ -129,7 +129,8 @@ impl SyncService {
         self.charged(ReadNodeDelta::encode_response(&Response::new(response)?)?)
     }
 
-    /// A request is small, so a peer that never reads could have thousands of pages made.
+    /// Counts an encoded page against `UNSENT_NODE_PAGES` until it is sent. A request is small, so a peer that never
+    /// reads could otherwise have thousands of pages made.
     fn charged(&self, body: Bytes) -> Result<Bytes> {
         let permit = self.unsent.clone().try_acquire_many_owned(body.len() as u32);
         let _permit = permit.map_err(|_| Error::Retry("this server is sending too many nodes; ask again".into()))?;
@@ -156,6 +157,7 @@ impl SyncService {
         Error::TooLarge(format!("Request of {size} bytes is too large, the limit is {limit} (limits.txn_max_req_len)"))
     }
 
+    /// Validates, writes and audits an agent's registration or deregistration.
     async fn write(&self, request: SyncCatalogRequest) -> Result<(), SyncError> {
         let path = match request.command {
             Command::Deregister { .. } => "/v1/catalog/deregister",
@@ -214,6 +216,7 @@ impl SyncService {
     async fn read_delta(&self, request: ReadNodeDeltaRequest) -> Result<ReadNodeDeltaResponse, SyncError> {
         let ReadNodeDeltaRequest { sender, node, stale, since, epoch } = request;
         let (seen, authorizer, _) = self.read_catalog(sender, &node, stale, if stale { 0 } else { since }).await?;
+        // A delta needs the same history: no restore since the agent's copy, and a server that is not behind the copy.
         let continues = seen.epoch == epoch && since <= seen.index;
         let delta = continues.then(|| delta(&seen.catalog, &authorizer, &node, since)).flatten();
         probe!(delta.is_none(), "a server has no delta for the copy of a node");
@@ -244,6 +247,8 @@ impl SyncService {
                 let value = Some((state.catalog().clone(), authorizer.clone()));
                 Ok::<_, AccessError>(ReadResult { value, index: state.revision() })
             };
+            // A read waits on one scope, so there is one for the node's services and one for its checks. Each returns
+            // the whole catalog, so the first to end is enough.
             let [services, checks] =
                 node_scopes(node).map(|scope| Box::pin(self.store.read(&caller, &options, scope, evaluate)));
             let response = if index == 0 { services.await? } else { select(services, checks).await.factor_first().0? };
@@ -255,7 +260,8 @@ impl SyncService {
         Ok((seen, authorizer, caller))
     }
 
-    /// The name gets into logs, so it must be one that a header could carry.
+    /// Turns the sender into a `Caller`, if this server has data to serve. The agent's name gets into logs, so it must
+    /// be one that a header could carry.
     async fn admit(&self, Sender { agent, token }: Sender) -> Result<Caller, SyncError> {
         if agent.len() > limits::MAX_NAME || agent.chars().any(char::is_control) {
             return Err(SyncError::Refused("the name of the agent is too long, or has a control character".into()));
@@ -294,7 +300,8 @@ impl SyncService {
         Ok(self.read(request, None).await?.into_view())
     }
 
-    /// Shares the rows with the state if the token may read all, because one node can have most of a server's data.
+    /// Waits for a change of a node on this server. If the token may read all rows, the view shares them with the state
+    /// and copies none, because one node can have most of a server's data.
     async fn watch_locally(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
         let (seen, authorizer, caller) = self.read_catalog(self.agent_sender(token), node, false, index).await?;
         if reads_all(&seen.catalog, &authorizer, node) {
@@ -308,7 +315,8 @@ impl SyncService {
             .into_view())
     }
 
-    /// Runs a blocking read here. While this server lags, the other servers respond to it.
+    /// Runs a blocking read here, or at the other servers while this one lags. When the lag begins or ends, the read
+    /// starts again on the other side.
     async fn local_or_remote<T, H: Future<Output = T>, R: Future<Output = T>>(
         &self,
         local: impl Fn() -> H,
@@ -343,8 +351,8 @@ fn node_scopes(node: &str) -> [WatchScope; 2] {
 /// The agent of this server. While the server lags, it syncs as a client agent of the others (R9).
 #[async_trait]
 impl CatalogClient for SyncService {
-    /// A write that has begun here also ends here. A copy at another server would have another request id, so the first
-    /// one could overwrite a later change.
+    /// Unlike a read, a write does not move to another server when a lag begins. The copy there would have another
+    /// request id, so the first one could still be applied, and overwrite a later change.
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
         probe!(self.context.diversion().is_some(), "a lagging server syncs through another one");
         match self.remote() {
@@ -365,7 +373,7 @@ impl CatalogClient for SyncService {
         stale: bool,
         token: &Secret,
     ) -> Result<NodeView, SyncError> {
-        // What `watch_locally` has shared takes no delta.
+        // A watch needs no delta, because `watch_locally` shares the rows with the state.
         if !stale {
             return self.watch_node(node, copy.index, token).await;
         }

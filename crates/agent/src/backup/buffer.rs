@@ -21,7 +21,7 @@ impl CipherBuffer {
         self.0.locked().bytes.extend(bytes);
     }
 
-    /// Until then, reading an empty buffer gives [`io::ErrorKind::WouldBlock`].
+    /// Marks the end of the input. Until then, reading an empty buffer gives [`io::ErrorKind::WouldBlock`].
     pub fn end(&self) {
         self.0.locked().has_ended = true;
     }

@@ -45,7 +45,8 @@ pub(super) struct BackupDirectory {
     /// `DATACENTER-NODE-CLUSTER`
     owner: String,
     cluster: Uuid,
-    /// Those of new backups. Retention counts both kinds, so the plain ones go away after a change.
+    /// The keys for which new backups are encrypted. Retention counts plain and encrypted backups alike, so the plain
+    /// ones go away after a change.
     recipients: Option<Recipients>,
     /// The data directory, and what the server needs on its disk.
     data: Option<(PathBuf, DiskNeeds)>,
@@ -89,13 +90,16 @@ impl BackupDirectory {
     }
 
     fn name(&self, entry: StoredBackup) -> String {
+        // ISO 8601 without separators and milliseconds, as in `20240131T120000Z`.
         let time = log::timestamp(entry.time).replace(['-', ':'], "").replace(".000", "");
         let (prefix, suffix) = self.affixes(entry.is_encrypted);
         format!("{prefix}{time}-{}{suffix}", entry.revision)
     }
 
+    /// The parts of a backup's name before its time and after its revision.
     fn affixes(&self, is_encrypted: bool) -> (String, &'static str) {
         match is_encrypted {
+            // `owner` ends with the first 8 digits of the cluster's id, and this adds the rest of the id.
             true => (format!("{}{}-", self.owner, &self.cluster.to_string()[8..]), ".snap.age"),
             false => (format!("{}-", self.owner), ".snap"),
         }
@@ -112,6 +116,7 @@ impl BackupDirectory {
         let (time, revision) = rest.split_once('-')?;
         let seconds = u64::try_from(OffsetDateTime::parse(time, &Iso8601::PARSING).ok()?.unix_timestamp()).ok()?;
         let entry = StoredBackup { revision: revision.parse().ok()?, time: WallTime(seconds * 1000), is_encrypted };
+        // Only a name that this server would write counts, so that no other file is ever removed.
         (self.name(entry) == name).then_some(entry)
     }
 
@@ -167,7 +172,8 @@ impl BackupDirectory {
         Ok(sizes)
     }
 
-    /// A recovery keeps the part of the id that is in the name, so the content decides. A damaged file goes by its name.
+    /// Whether a plain backup is of this cluster. A recovery keeps the part of the id that is in the name, so the
+    /// content decides. A damaged file goes by its name.
     async fn is_of_this_cluster(&self, path: &Path) -> io::Result<bool> {
         let head = self.world.disk.open(path, OpenMode::Read).await?.read_at(0, BACKUP_HEAD).await?;
         Ok(archive::read_meta(&head).is_none_or(|meta| meta.quorate.cluster == self.cluster))
@@ -201,6 +207,8 @@ impl BackupDirectory {
         written
     }
 
+    /// Writes a backup to `path` piece by piece, removes old backups if it needs their space, and reads it back.
+    /// Returns its size.
     async fn write_verified(
         &self,
         path: &Path,
@@ -214,7 +222,8 @@ impl BackupDirectory {
         }
         // Even an empty file can need space.
         self.make_space(&mut allowance, 0).await?;
-        // The file comes first, so that the next process finds it if the work ends this one.
+        // Create the file before the encoding begins. If that uses up the memory, the next process finds the file, and
+        // puts off its first backup.
         let file = self.world.disk.open(path, OpenMode::Create).await.map_err(unwritten)?;
         let (mut encoder, mut size) = (AsyncBackupEncoder::new(&self.world, backup, progress).await?, 0);
         let mut encryption =
@@ -240,6 +249,7 @@ impl BackupDirectory {
         }
         file.sync().await.map_err(unwritten)?;
         drop(file);
+        // A plain file is decoded again. The server cannot decrypt the other kind, so it compares the file's hash.
         let Some(receipt) = receipt else { return self.verify(path, progress).await.map(|()| size) };
         let matches = receipt.matches(&self.world, path, progress).await;
         let matches = matches.map_err(|error| self.failed("read", path, &error))?;

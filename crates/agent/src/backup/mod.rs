@@ -109,6 +109,7 @@ impl BackupScheduler {
         all.into_iter().filter_map(|(name, help, value)| Some(MetricFamily::one(name, help, value?))).collect()
     }
 
+    /// Writes a backup after each pause, for ever. New secrets of the cluster can shorten `pause`, down to `min`.
     async fn run(&self) {
         let (world, interval) = (&self.world, self.schedule.interval);
         let saved = SavedSecrets::load(world, &self.schedule.secrets_file).await;
@@ -122,6 +123,7 @@ impl BackupScheduler {
             match saved {
                 // Servers that started together drift apart, and do not need the memory at the same time.
                 Ok(()) => {
+                    // Up to a tenth of the interval, in random thousandths.
                     let early = interval / 1000 * u32::try_from(world.entropy.below(100)).unwrap_or_default();
                     (min, pause) = (Duration::ZERO, interval - early);
                     retry.reset();
@@ -165,7 +167,8 @@ impl BackupScheduler {
         present == SecretsFingerprint::Changing || !status.saved.as_ref().is_some_and(has_present)
     }
 
-    /// Opens the newest backups. Only if one has changed, or there is none, it lists the directory, which reads from all.
+    /// Keeps the remembered list of the newest backups true. Listing the directory reads from every backup, so that is
+    /// done only if a remembered one has changed, or there is none.
     async fn check_files(&self) {
         let Some(cluster) = self.store.raft().cluster() else { return };
         let (directory, known) = (self.directory(cluster), self.status().files.clone());
@@ -198,6 +201,7 @@ impl BackupScheduler {
         (least_pause(&listing, self.schedule.interval), pause)
     }
 
+    /// Saves a backup, and gives up after a whole `BACKUP_TIME` without progress.
     async fn save_while_it_moves(&self) -> Result<()> {
         let moved = AtomicBool::new(false);
         let progress = || moved.store(true, Relaxed);
@@ -294,7 +298,8 @@ fn first_pause(listing: &BackupListing, now: WallTime, interval: Duration) -> (O
     (age, due.max(least_pause(listing, interval)))
 }
 
-/// A backup may have ended the last process, by using up its memory. It must not do so again at each start.
+/// The shortest pause before the first backup. An unfinished one may have ended the last process by using up its
+/// memory, and must not do so again at each start.
 fn least_pause(listing: &BackupListing, interval: Duration) -> Duration {
     if listing.interrupted { interval.min(MAX_BACKUP_RETRY) } else { Duration::ZERO }
 }

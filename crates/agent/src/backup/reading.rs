@@ -90,7 +90,7 @@ impl BackupReader {
         Ok(reader)
     }
 
-    /// That of the file, which is a little more than its plain bytes if it is encrypted. `None` for a pipe.
+    /// The size of the file, which is a little more than its plain bytes if it is encrypted. `None` for a pipe.
     pub fn size(&self) -> Option<u64> {
         self.file.size
     }
@@ -112,6 +112,7 @@ impl BackupReader {
                 Ok(0) => return Ok(None),
                 // A caller may keep the pieces, so they have no spare capacity.
                 Ok(len) => return Ok(Some(Bytes::copy_from_slice(&piece[..len]))),
+                // The cipher has used up its input, and needs the next piece of the file.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => match self.file.next().await? {
                     Some(bytes) => input.push(&bytes),
                     None => input.end(),
@@ -121,6 +122,7 @@ impl BackupReader {
         }
     }
 
+    /// Reads the beginning of the file, and sets up the decryption if it is encrypted.
     async fn begin(&mut self) -> Result<(), BackupReadError> {
         let head = read_at_least(&mut self.file, limits::MAX_AGE_HEADER).await?;
         if head.starts_with(ARMOR) {
@@ -149,6 +151,7 @@ impl DecryptionKeys {
     }
 
     fn open(&self, head: &[u8]) -> Result<BackupDecryptor, BackupReadError> {
+        // `age` gets at most `MAX_AGE_HEADER` bytes until it has read the header, so a longer header is refused.
         let (header, rest) = head.split_at(head.len().min(limits::MAX_AGE_HEADER));
         let input = CipherBuffer::default();
         input.push(header);

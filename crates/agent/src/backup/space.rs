@@ -36,7 +36,8 @@ impl DiskAllowance {
     ///
     /// The free space itself shows that, because subvolumes and datasets share it although they are different devices.
     pub async fn measure(world: &World, dir: &Path, data_dir: &Path, needs: DiskNeeds) -> Option<DiskAllowance> {
-        // It can change between two readings.
+        // The free space can change at any time. So the data's directory is read before and after the other one, and a
+        // value between those two readings means the same disk.
         for _ in 0..READINGS {
             let before = available(world, data_dir).await?;
             let free = available(world, dir).await?;
@@ -50,10 +51,11 @@ impl DiskAllowance {
         None
     }
 
-    /// Takes the existing backups with their sizes, the oldest first.
+    /// Takes the existing backups with their sizes, the oldest first, as those that may be removed. The newest always
+    /// stays.
     pub fn offer(&mut self, mut backups: VecDeque<(StoredBackup, u64)>) {
         backups.pop_back();
-        // If something else has filled the disk, their loss would gain nothing.
+        // If removing them all would not even free the reserve, something else has filled the disk, and they stay.
         if self.free + backups.iter().map(|(_, size)| size).sum::<u64>() > self.reserve {
             self.removable = backups;
         }

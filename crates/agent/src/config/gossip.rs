@@ -31,6 +31,7 @@ pub(super) fn read(read: &SettingReader, section: &str, default: GossipLan) -> R
         time => Ok(time),
     };
     let probe_interval = time("probe_interval", default.probe_interval)?;
+    // Bound the default timeout: by half of an interval that was shortened, and otherwise by the whole interval.
     let fitting = if probe_interval < default.probe_interval { probe_interval / 2 } else { probe_interval };
     let probe_timeout = read.duration(&key("probe_timeout"), default.probe_timeout.min(fitting))?;
     if probe_timeout > probe_interval {

@@ -30,6 +30,7 @@ pub async fn load_config(world: &World, flags: &Flags) -> Result<Config> {
         merged.add(layer);
     }
     warnings.extend(merged.warnings());
+    // Turn `init` and `join_token` into the ordinary settings for TLS, gossip and ACLs.
     let managed = Box::pin(enrollment::expand(world, &mut merged, flags.dev, &mut warnings)).await?;
     let read = rules::SettingReader::new(&merged, &*world.net);
     warnings.extend(secrets::check(&read, secrets::host_stage(world, &read, managed.is_some() || flags.dev).await)?);

@@ -43,7 +43,7 @@ impl MergedLayers {
     pub fn add(&mut self, layer: Layer) {
         let mut leaves = Vec::new();
         collect("", &layer.tree, &mut leaves);
-        // If a layer has a key under its old and its new name, the new one counts.
+        // If a layer has a key under its old and its new name, the new one is sorted last, and so it counts.
         leaves.sort_by_key(|leaf| leaf.path == leaf.written);
         for LayerValue { path, written, value } in leaves {
             let source = layer.source.clone();
@@ -53,6 +53,8 @@ impl MergedLayers {
                 }
                 Entry::Occupied(mut taken) => {
                     let below = taken.get_mut();
+                    // Warn if one source gives a key different scalars under two names. Lists and maps are merged
+                    // instead.
                     let replaces = !value.is_array() && !value.is_object() && value != below.value;
                     if replaces && below.source == source && below.written != written {
                         let old = &below.written;
@@ -109,6 +111,7 @@ impl MergedLayers {
     }
 }
 
+/// Flattens a section into `leaves`: one value for each known key. A single element becomes a list where one is due.
 fn collect(prefix: &str, section: &Map<String, Value>, leaves: &mut Vec<LayerValue>) {
     for (name, value) in section {
         let written = format!("{prefix}{name}");

@@ -53,6 +53,7 @@ impl Layer {
 
     /// Creates the layer of a flag.
     pub fn of_flag(flag: &FlagValue) -> Layer {
+        // The key `a.b` becomes `{"a": {"b": value}}`, built from the inside out.
         let nest = |value, key: &str| Value::Object(Map::from_iter([(key.to_owned(), value)]));
         Layer::new(flag.flag, flag.key.rsplit('.').fold(flag.value.clone(), nest))
     }

@@ -71,5 +71,6 @@ impl Recipients {
 fn has_low_order(key: &str) -> bool {
     let Ok(text) = UncheckedHrpstring::new(key) else { return false };
     let bytes = Vec::from_iter(text.remove_checksum::<Bech32>().byte_iter());
+    // A point of low order gives zeros with every secret key, so any key serves for the test.
     bytes.last_chunk().is_some_and(|point| x25519_dalek::x25519([1; 32], *point) == [0; 32])
 }

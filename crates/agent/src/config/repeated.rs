@@ -51,6 +51,7 @@ impl RepeatedKeyMerger {
         let combined = groups.into_iter().map(|(name, mut nodes)| {
             let path = if path.is_empty() { name.into() } else { format!("{path}.{name}") };
             nodes.retain(|node| node.scalar() != Some(&Value::Null));
+            // In JSON, a value that is repeated unchanged counts once.
             if self.json {
                 nodes.dedup();
             }

@@ -138,7 +138,7 @@ pub fn config(merged: &MergedLayers, dev: bool, net: &dyn Network, mut warnings:
         check_rules: check_rules(&read)?,
         warnings,
         advertise: read.parsed("advertise_addr", |text| address::one(text, net))?,
-        // Last, because it needs all defaults.
+        // Last, because it leaves out the keys that the reads above have found equal to their defaults.
         written: read.deviations(),
     })
 }
@@ -514,7 +514,8 @@ fn history(read: &SettingReader) -> Result<History> {
 }
 
 fn autopilot(read: &SettingReader, bootstrap_expect: u32) -> Result<Autopilot> {
-    // With three voters, a dead one stays: removing it would not help the others, and it may come back.
+    // The default of `min_quorum`. With three voters, a dead one stays: removing it would not help the others, and it
+    // may come back.
     let initial_servers = if bootstrap_expect >= FEW { i64::from(FEW) } else { 0 };
     let trailing = i64::try_from(limits::MAX_TRAILING_LOGS).unwrap_or(i64::MAX);
     let max = i64::try_from(limits::MAX_SERVERS).unwrap_or(i64::MAX);
@@ -575,6 +576,8 @@ impl<'a> SettingReader<'a> {
         written
     }
 
+    /// The written value, or else the default. Notes a key that only spells out its default, so that a reload does not
+    /// take it for a change.
     fn or_default<T: PartialEq>(&self, key: &str, written: Option<T>, default: T) -> T {
         if written.as_ref() == Some(&default) {
             self.redundant.locked().insert(key.into());
@@ -625,6 +628,7 @@ impl<'a> SettingReader<'a> {
         let Some(text) = text else { return Ok(None) };
         match parse(text) {
             Ok(value) => Ok(Some(value)),
+            // An address template may work once the network is up.
             Err(reason) if text.contains("{{") => Err(self.not_yet(key, reason)),
             Err(reason) => Err(self.wrong(key, reason)),
         }
@@ -641,7 +645,7 @@ impl<'a> SettingReader<'a> {
         for text in self.texts(key) {
             match text.trim() {
                 command if command.starts_with("exec=") => all.push(command.into()),
-                // The other words can be credentials.
+                // The error does not repeat the text, because its other words can be credentials.
                 cloud if cloud.contains("provider=") => {
                     let reason = "quorate asks no cloud provider: write \"exec=COMMAND\" with a command that prints the addresses";
                     return Err(self.wrong(key, reason));

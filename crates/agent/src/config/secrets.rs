@@ -167,8 +167,9 @@ fn risk(read: &SettingReader, purpose: SecretPurpose, stage: HostStage) -> Optio
 fn is_mistake(read: &SettingReader, purpose: SecretPurpose, setting: &MergedSetting) -> bool {
     let is_flag = setting.source.starts_with('-') && setting.source != "-hcl";
     match purpose {
-        // No join token can be meant beside a key, which it would conflict with.
+        // A join token conflicts with `encrypt`. So if that is set, the empty token is meant to be off.
         SecretPurpose::Enrollment => !is_set(read, "encrypt"),
+        // An empty flag, or an empty value that overrides a real one, points to a variable that was not set.
         SecretPurpose::GossipKey | SecretPurpose::TlsKey | SecretPurpose::FirstToken => {
             is_flag || setting.has_replaced_text
         }

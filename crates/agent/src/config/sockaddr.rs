@@ -42,6 +42,7 @@ use TemplateValue::{Links, Text};
 pub fn expand(mut rest: &str, links: &[Link]) -> Result<String, String> {
     let mut expanded = String::new();
     while let Some((before, action)) = rest.split_once("{{") {
+        // As in Go, `{{- ` removes the white space before an action, and `-}}` that after it.
         let trimmed = action.strip_prefix("- ");
         expanded += if trimmed.is_some() { before.trim_end() } else { before };
         rest = trimmed.unwrap_or(action);
@@ -55,6 +56,7 @@ pub fn expand(mut rest: &str, links: &[Link]) -> Result<String, String> {
     Ok(expanded + rest)
 }
 
+/// Evaluates calls that are joined by `|`, and moves `rest` past them. `depth` counts the open parentheses.
 fn pipeline(rest: &mut &str, links: &[Link], depth: usize) -> Result<TemplateValue, String> {
     let mut piped = None;
     loop {
@@ -72,6 +74,7 @@ fn pipeline(rest: &mut &str, links: &[Link], depth: usize) -> Result<TemplateVal
     }
 }
 
+/// Takes the next word from `rest`. It is empty at a delimiter, and at the closing `-}}`.
 fn word<'a>(rest: &mut &'a str) -> &'a str {
     let end = rest.find(|c: char| c.is_whitespace() || "|()}\"`".contains(c)).unwrap_or(rest.len());
     let (word, after) = rest.split_at(if rest.starts_with("-}") { 0 } else { end });
@@ -79,6 +82,8 @@ fn word<'a>(rest: &mut &'a str) -> &'a str {
     word
 }
 
+/// Takes the next argument from `rest`: a pipeline in parentheses, a string, a number, or a function without arguments.
+/// `None` if the call has no more.
 fn argument(rest: &mut &str, links: &[Link], depth: usize) -> Result<Option<TemplateValue>, String> {
     *rest = rest.trim_start();
     if let Some(inside) = rest.strip_prefix('(') {
@@ -106,11 +111,14 @@ fn argument(rest: &mut &str, links: &[Link], depth: usize) -> Result<Option<Temp
     }
 }
 
+/// Runs one function of go-sockaddr. `all` has the addresses of the machine.
 fn call(name: &str, arguments: &[TemplateValue], all: &[Link]) -> Result<TemplateValue, String> {
+    // An address is private if RFC 6890 lists its network, and public otherwise.
     let reachable = |private: bool| -> Result<Vec<Link>, String> {
         let usable = Vec::from_iter(all.iter().filter(|link| link.is_up && is_forwardable(link.addr)).cloned());
         sorted("default,type,size", &select("rfc", "6890", &usable, private)?)
     };
+    // A name in the plural, such as `GetPrivateIPs`, gives all addresses, and any other only the first.
     let addresses = |links: Vec<Link>| match (links.first(), name.ends_with('s')) {
         (None, _) => Err(format!("{name}: no network card has such an address; there are {}", names(all))),
         (Some(first), false) => Ok(Text(first.addr.to_string())),
@@ -118,6 +126,7 @@ fn call(name: &str, arguments: &[TemplateValue], all: &[Link]) -> Result<Templat
     };
     let count = |text: &str| text.parse::<usize>().map_err(|_| format!("{name}: {text} is no count"));
     Ok(match (name, arguments) {
+        // A value without a function, such as a string.
         ("", [value]) => value.clone(),
         ("GetAllInterfaces", []) => Links(all.into()),
         ("GetDefaultInterfaces", []) => Links(all.iter().filter(|link| link.is_default).cloned().collect()),
@@ -140,10 +149,12 @@ fn call(name: &str, arguments: &[TemplateValue], all: &[Link]) -> Result<Templat
         ("sort", [Text(by), Links(links)]) => Links(sorted(by, links)?),
         ("limit", [Text(max), Links(links)]) => Links(links.iter().take(count(max)?).cloned().collect()),
         ("offset", [Text(from), Links(links)]) => {
+            // A negative offset counts from the end.
             let skipped = count(from.trim_start_matches('-'))?.min(links.len());
             Links(links[if from.starts_with('-') { links.len() - skipped } else { skipped }..].into())
         }
         ("unique", [Text(by), Links(links)]) => {
+            // This only refuses an unknown attribute.
             links.first().map(|link| attribute(by, link)).transpose()?;
             let mut links = links.clone();
             links.dedup_by_key(|link| attribute(by, link));
@@ -188,7 +199,7 @@ fn is_in_rfc(number: &str, addr: IpAddr) -> Result<bool, String> {
     Ok(networks.split_whitespace().filter_map(|text| text.parse::<IpNet>().ok()).any(|network| network.contains(&addr)))
 }
 
-/// The links that match, or the others.
+/// The links whose property `by` matches `wanted`, or the others if `matching` is false.
 fn select(by: &str, wanted: &str, links: &[Link], matching: bool) -> Result<Vec<Link>, String> {
     let by = by.to_ascii_lowercase();
     let is_pattern = matches!(&*by, "name" | "address");
@@ -225,6 +236,7 @@ fn select(by: &str, wanted: &str, links: &[Link], matching: bool) -> Result<Vec<
         let matches = match &pattern {
             Some(pattern) => pattern.is_match(&attribute(&by, link)?),
             None => {
+                // A link must have all flags of a list. Of any other list, one value is enough.
                 let each = wanted.split('|').map(|word| one(link, word)).collect::<Result<Vec<bool>, String>>()?;
                 if by.starts_with("flag") { !each.contains(&false) } else { each.contains(&true) }
             }
@@ -236,6 +248,7 @@ fn select(by: &str, wanted: &str, links: &[Link], matching: bool) -> Result<Vec<
 
 fn sorted(keys: &str, links: &[Link]) -> Result<Vec<Link>, String> {
     let mut links = links.to_vec();
+    // Stable sorts from the last key to the first, so that the first key counts most.
     for key in keys.rsplit(',').map(str::trim) {
         let order: fn(&Link, &Link) -> Ordering = match &*key.trim_start_matches(['+', '-']).to_ascii_lowercase() {
             "address" => |a, b| a.addr.cmp(&b.addr),

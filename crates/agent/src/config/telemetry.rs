@@ -72,11 +72,12 @@ const OLD: [(&str, &str); 4] = [
     ("statsite_prefix", "metrics_prefix"),
 ];
 
-/// A mistake is a warning, because 0.5.0 starts with any value here.
+/// Reads `telemetry` and the old keys for it. A mistake is a warning, because 0.5.0 starts with any value here.
 pub(super) fn metrics(read: &SettingReader, warnings: &mut Vec<String>) -> Telemetry {
     let mut section: Map<String, Value> =
         OLD.iter().filter_map(|(old, key)| Some(((*key).into(), read.value(old)?.clone()))).collect();
     section.extend(read.value("telemetry").into_iter().flat_map(parts).flat_map(Map::clone));
+    // Decode each key alone, so that a wrong one does not cost the others.
     section.retain(|key, value| {
         let one = Value::Object(Map::from_iter([(key.clone(), value.clone())]));
         let reason = match decode::from_value::<Telemetry>(one, Unknown::Refused) {
@@ -110,6 +111,7 @@ pub struct LogTargets {
     pub syslog: Option<u8>,
 }
 
+/// Reads `log_file` and the keys for syslog. A `log_rotate_max_files` of 0 keeps all old files, and -1 keeps none.
 pub(super) fn log_targets(read: &SettingReader) -> Result<LogTargets> {
     let file = |path: &str| -> Result<AuditLog> {
         let mut path = PathBuf::from(if path.ends_with(std::path::is_separator) {

@@ -116,6 +116,7 @@ fn read_address(
     })
 }
 
+/// Reads what this datacenter copies from others. `is_excluded` says that this is a server without `ports.serf_wan`.
 pub(super) fn replication(read: &SettingReader, datacenter: &str, is_excluded: bool) -> Result<Replication> {
     const KEY: &str = "replication.prefixes";
     let source = |name: String| Some(name.to_ascii_lowercase()).filter(|name| !name.is_empty() && name != datacenter);
@@ -125,6 +126,7 @@ pub(super) fn replication(read: &SettingReader, datacenter: &str, is_excluded: b
     if let Some(prefix) = copied.iter().find(|prefix| prefix.is_empty() || prefix.starts_with('/')) {
         return Err(read.wrong(KEY, format!("{prefix:?}: a prefix is the beginning of keys, such as \"global/\"")));
     }
+    // The prefixes are sorted, so one that contains others is directly followed by one of them.
     if let Some(pair) = copied.windows(2).find(|pair| pair[1].starts_with(pair[0])) {
         return Err(
             read.wrong(KEY, format!("{:?} is a part of {:?}: a key can have only one source", pair[1], pair[0]))

@@ -47,7 +47,7 @@ impl ProtocolContext {
         path: impl FnOnce() -> String,
     ) -> Option<AuditedRequest> {
         let audit = self.audit.clone()?;
-        // The request can delete its own token.
+        // Look up the accessor now, because the request can delete its own token.
         let accessor = self.user_name(caller).or_else(|| self.accessor(caller.token()));
         let unresolved = accessor.is_none().then(|| Secret(caller.token().into()));
         let record = AuditRecord {
@@ -76,6 +76,7 @@ impl ProtocolContext {
         let (name, query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
         let name = percent_decode_str(name).decode_utf8_lossy();
         let (id, action) = name.split_at(name.strip_suffix("/clone").unwrap_or(&name).len());
+        // Only a server can tell that an id is an accessor. `self`, `anonymous` and an empty id are never secrets.
         let is_public = match (Uuid::try_parse(id), &self.backend) {
             (Ok(id), DataBackend::Server(store)) => {
                 store.unchecked().read_local(|state| state.acl().token(id).is_some())
@@ -121,6 +122,7 @@ impl Drop for AuditedRequest {
 }
 
 impl PendingAuditRecord {
+    /// Completes the record and writes it. A token that was unknown when the request came is looked up again.
     fn write(self, status: u16) {
         let PendingAuditRecord { context, audit, record, begun, unresolved } = self;
         let clock = &context.world.clock;
@@ -129,8 +131,8 @@ impl PendingAuditRecord {
         let Some(Secret(secret)) = unresolved else { return audit.note(&record) };
         match (context.accessor(&secret), &context.backend, audit.reserve()) {
             (Some(accessor), ..) => audit.note(&AuditRecord { accessor, ..record }),
-            // A request that needs no permission has not resolved its token. The line waits for that, the client does
-            // not.
+            // A request that needs no permission has not resolved its token. A task does that and then writes the
+            // record, so that the client does not wait.
             (None, DataBackend::Client(forwarder), Some(permit)) if ![FORBIDDEN, CANCELLED].contains(&status) => {
                 let forwarder = forwarder.clone();
                 context.world.clone().spawn(async move {

@@ -41,7 +41,8 @@ impl ProtocolContext {
         !secret.is_empty() && secret == self.tokens.get(AgentTokenPurpose::Recovery)
     }
 
-    /// Who pays for the requests of a caller. A client agent knows only the tokens that it has resolved.
+    /// The client whose budgets a caller's requests are charged to. A client agent knows only the tokens that it has
+    /// resolved.
     pub fn client(&self, caller: &Caller) -> BudgetClient {
         let host = || ClientHost::new(caller.address(), caller.agent());
         match &self.backend {
@@ -54,7 +55,8 @@ impl ProtocolContext {
         }
     }
 
-    /// Lets a client agent learn whose token a caller has. One that cannot be resolved shares with the anonymous clients.
+    /// On a client agent, resolves a caller's token if it is not cached, so that `client` can charge it. A token that
+    /// cannot be resolved shares the budgets of its host's anonymous clients.
     pub async fn identify(&self, caller: &Caller) {
         if let DataBackend::Client(forwarder) = &self.backend
             && self.enforces_tokens() == Some(true)

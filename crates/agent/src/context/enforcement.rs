@@ -37,6 +37,7 @@ impl AclEnforcement {
         let marker = setup.data_dir.as_ref().map(|dir| dir.join(MARKER));
         let enforcement = AclEnforcement { enforced: OnceLock::new(), marker };
         let is_client = matches!(setup.data, DataLocation::Remote(_));
+        // A marker that cannot be read counts as present, so that an error of the disk does not open the agent.
         if is_client && (setup.access.is_on() || !matches!(enforcement.is_marked(&setup.world).await, Ok(false))) {
             enforcement.set(true);
         }
@@ -91,7 +92,8 @@ impl ProtocolContext {
     }
 }
 
-/// Asks the servers from time to time, until the agent stops.
+/// Asks the servers from time to time whether they enforce tokens, and keeps the marker file in step, until the agent
+/// stops.
 pub(super) async fn follow(context: Arc<ProtocolContext>, token_ttl: Duration) {
     let DataBackend::Client(carrier) = &context.backend else { return };
     let (world, enforcement) = (&context.world, &context.enforcement);

@@ -147,7 +147,7 @@ impl ProtocolContext {
         }
     }
 
-    /// The way to another server, if that is current while the data of this one is stale (R9).
+    /// The forwarder to the other servers, if this server's data is stale and another server is up to date (R9).
     pub fn diversion(&self) -> Option<&Forwarder> {
         self.relay.as_ref()?.diversion(LagReason::is_stale)
     }

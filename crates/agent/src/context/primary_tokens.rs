@@ -32,7 +32,8 @@ struct PrimaryTokens {
 pub(super) fn install(setup: &ContextSetup) {
     let Some((wan, primary)) = setup.wan.as_ref().zip(setup.access.primary.clone()) else { return };
     let (ttl, down_policy) = (setup.token_ttl.max(limits::REPLICA_TTL_MIN), setup.down_policy);
-    // `allow` does not count: a missing replication token must not open the datacenter.
+    // The cache always gets `Extend`, even if the down policy is `allow`: a missing replication token must not open the
+    // datacenter.
     let cache = TokenCache::new(&setup.world, (ttl, DownPolicy::Extend), setup.access.async_cache);
     let (world, wan, datacenter) = (setup.world.clone(), wan.downgrade(), setup.identity.datacenter.clone());
     setup.access.resolve_with(Arc::new(PrimaryTokens { world, cache, ttl, down_policy, wan, primary, datacenter }));
@@ -78,6 +79,8 @@ impl TokenResolver for PrimaryTokens {
         };
         Box::pin(async move {
             self.cache.resolve(secret, || self.fetch(secret)).await.map_err(|error| failed(&error))?;
+            // The cache falls back to an outdated response if the primary datacenter is silent. Only the down policy
+            // `Extend` accepts that.
             let is_outdated = self.cache.cached(secret).is_none_or(|(requested_at, _)| self.is_outdated(requested_at));
             if is_outdated && self.down_policy != DownPolicy::Extend {
                 Err(failed(&"it does not answer"))

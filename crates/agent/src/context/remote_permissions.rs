@@ -91,6 +91,7 @@ impl Stored for ResolveTokenResponse {
 /// The permissions of a token, or `None` if no token has the secret. A server without a leader is believed only if no
 /// other one has a leader, because it may be cut off and have missed a revocation.
 pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<TokenResolution> {
+    // First ask for a server that can catch up with a leader, and then for any server's own state.
     for stale in [false, true] {
         let request = ResolveTokenRequest { secret: secret.clone(), stale, life: true, datacenter: None };
         if let Ok(ResolveTokenResponse { permissions, life, .. }) = call(&forwarder, request).await {
@@ -123,7 +124,8 @@ async fn call(forwarder: &Forwarder, request: ResolveTokenRequest) -> Result<Res
     forwarder.invoke::<ResolveToken>(&request, TOKEN_CALL_TIMEOUT, RetryPolicy::EachServerOnce).await
 }
 
-/// An agent or another datacenter would cache that a token is unknown, although the awaited backup may have it.
+/// Holds back the answer that a token is unknown while the cluster awaits a restore. An agent or another datacenter
+/// would cache that answer, although the backup may have the token.
 async fn require_restored_token(store: &AuthorizedStore, secret: &str) -> Result<()> {
     let is_unknown = store.unchecked().awaits_restore()
         && store.unchecked().read_local(|state| store.access().permissions(state, secret).is_err());
@@ -147,11 +149,14 @@ pub async fn resolve_locally(store: &AuthorizedStore, request: &[u8]) -> Result<
         return Err(Error::Retry("No cluster leader".into()));
     }
     let access = store.access();
+    // A secondary datacenter asks. Only a primary one with access control can answer it.
     if datacenter.is_some() && (!access.is_on() || access.primary.is_some()) {
         return Err(Error::Operator(
             "it is no primary datacenter with access control: turn that on there first".into(),
         ));
     }
+    // In a secondary datacenter the token may be new. Wait for the newest copy of the tokens, or, without a copy, ask
+    // the primary datacenter about this token.
     if store.needs_primary(&secret) {
         store.catch_up_with_primary().await;
     }
@@ -159,7 +164,7 @@ pub async fn resolve_locally(store: &AuthorizedStore, request: &[u8]) -> Result<
         store.require_acl_state()?;
     }
     require_restored_token(store, &secret).await?;
-    // It would give everybody all permissions.
+    // A server that has not caught up may wrongly find access control off, and give everybody all permissions.
     if access.may_be_on() && !access.is_on() && stale {
         return Err(Error::Retry("This server does not know yet whether its cluster has access control".into()));
     }

@@ -51,7 +51,7 @@ struct TokenCacheTables {
     /// The memory of the rules in `cached`.
     bytes: usize,
     pending: BTreeMap<String, PendingTokenLookup>,
-    /// That of the forwarder, and since when this cache knows it.
+    /// The forwarder's generation, which rises when the servers' data is replaced, and since when this cache knows it.
     generation: (u64, Instant),
 }
 
@@ -94,7 +94,8 @@ impl TokenCache {
         Ok(self.resolve(secret, resolve).await?.ok_or(UnknownToken)?)
     }
 
-    /// The same with `None` if no token has the secret.
+    /// The permissions of a token, or `None` if no token has the secret. They come from the cache within the TTL, or
+    /// else from the servers by `resolve`, or else from the down policy.
     pub async fn resolve<F, R>(
         self: &Arc<Self>,
         secret: &str,
@@ -107,8 +108,9 @@ impl TokenCache {
         let now = self.world.clock.now();
         let cached = self.cached(secret).map(|(since, resolution)| (since, resolution.permissions));
         let fresh = cached.as_ref().filter(|(since, _)| now.since(*since) < self.ttl).and_then(|it| it.1.clone());
+        // Choose how long to wait for the servers. `Some((_, Some(_)))` is a known token whose entry has expired.
         let wait = match (self.down_policy, &cached) {
-            // The primary datacenter can be back at any moment.
+            // All is denied only because the primary datacenter was down. It can be back at any moment, so ask again.
             _ if fresh.as_ref().is_some_and(Permissions::is_unconfirmed) => TOKEN_REFRESH_WAIT,
             _ if fresh.is_some() => return Ok(fresh),
             (DownPolicy::Extend, Some((_, Some(_)))) if self.async_cache => Duration::ZERO,
@@ -118,10 +120,12 @@ impl TokenCache {
         };
         let PendingTokenLookup { started, mut result } = self.lookup(secret, resolve)?;
         let done = async { result.wait_for(Option::is_some).await.ok().and_then(|done| done.clone()) };
+        // The wait counts from the start of the lookup, which an earlier request may have begun.
         let left = wait.saturating_sub(now.since(started));
         let resolved = if left.is_zero() { None } else { self.world.timeout(left, done).await.flatten() };
         probe!(resolved.is_none() && !left.is_zero(), "no server resolves a token in time");
         probe!(wait.is_zero(), "a token is refreshed behind its cached answer");
+        // If no server has responded in time and the cache has nothing fresh, the down policy decides.
         Ok(match (resolved.unwrap_or_else(|| Err(timed_out())), self.down_policy) {
             (Ok(resolution), _) => resolution.permissions,
             (Err(_), _) if fresh.is_some() => fresh,
@@ -129,7 +133,7 @@ impl TokenCache {
             (Err(_), DownPolicy::Deny) => {
                 Some(Permissions::new(TokenBearer::Anonymous, AclRules::default(), AccessLevel::Deny))
             }
-            // Whatever became of the call, the client's request was not executed.
+            // Use the expired entry. Without one the error is `Retry`, because the client's request was not executed.
             (Err(error), DownPolicy::Extend) => {
                 probe!(cached.is_some(), "the down policy extends the cached rights of a token");
                 self.cached(secret).ok_or_else(|| Error::Retry(error.to_string()))?.1.permissions
@@ -182,6 +186,7 @@ impl TokenCache {
             probe!("a request joins the running lookup of its token");
             return Ok(lookup.clone());
         }
+        // Only lookups of uncached secrets are refused, so that a flood of them cannot block the refresh of a token.
         if tables.pending.len() >= limits::CACHED_PERMISSIONS && !tables.cached.contains_key(secret) {
             let reason = "This agent is resolving too many tokens; repeat the request later";
             return Err(busy::overload(&self.world, "tokens", reason));
@@ -209,6 +214,7 @@ impl TokenCache {
         drop(tables);
         let (cache, secret, resolving) =
             (self.clone(), secret.to_owned(), resolve().map(|resolved| resolved.map(R::into)));
+        // The lookup has its own task, so it fills the cache even if no request waits for it any more.
         self.world.spawn(async move {
             let resolved = cache.world.timeout(TOKEN_RESOLVE_TIMEOUT, resolving).await;
             let resolved = resolved.unwrap_or_else(|| Err(timed_out()));
@@ -226,8 +232,11 @@ impl TokenCache {
 }
 
 impl TokenCacheTables {
+    /// Ends the lookup that began at `started`, caches its response, and evicts entries until the cache is within its
+    /// bounds.
     fn finish(&mut self, secret: String, started: Instant, resolved: &ResolutionResult, max_bytes: usize) {
         self.pending.remove(&secret);
+        // Neither an error is cached, nor the response to a lookup from before the servers' data was replaced.
         let Some(resolution) = resolved.as_ref().ok().filter(|_| started >= self.generation.1) else { return };
         if let Some((since, old)) = self.cached.insert(secret.clone(), (started, resolution.clone())) {
             self.eviction.remove(&(old.permissions.is_some(), since, secret.clone()));
@@ -235,6 +244,7 @@ impl TokenCacheTables {
         }
         self.bytes += footprint(resolution);
         self.eviction.insert((resolution.permissions.is_some(), started, secret));
+        // The last entry stays, even if it alone exceeds `max_bytes`.
         while (self.cached.len() > limits::CACHED_PERMISSIONS || (self.bytes > max_bytes && self.cached.len() > 1))
             && let Some((_, _, secret)) = self.eviction.pop_first()
         {

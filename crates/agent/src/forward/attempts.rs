@@ -31,7 +31,8 @@ impl<'a, F: Future> ServerAttempts<'a, F> {
         ServerAttempts { inner, hedged, tried: Vec::new(), open: Vec::new() }
     }
 
-    /// The next attempt that ends, and its outcome. `None` when all servers were tried that `suspects` allows.
+    /// Sends a copy of the request with `start`, and returns the next copy that ends, with its outcome. `None` when no
+    /// copy is open, and all servers that `suspects` allows were tried.
     pub async fn next(
         &mut self,
         suspects: &SuspectedServers,
@@ -42,6 +43,7 @@ impl<'a, F: Future> ServerAttempts<'a, F> {
         let mut candidate =
             inner.servers().into_iter().find(|server| !self.tried.contains(server) && self.allows(suspects, *server));
         loop {
+            // The candidate gets a copy if none is open, or if probes rank it above every server that has one.
             if let Some(server) = candidate
                 && self.open.iter().all(|open| health.prefers(server, open.copy.server))
             {
@@ -53,6 +55,7 @@ impl<'a, F: Future> ServerAttempts<'a, F> {
                 let copy = DispatchedRequest::new(health, server, inner.world.clock.now());
                 self.open.push(ServerAttempt { copy, outcome: Box::pin(start(server)) });
             }
+            // Wait for a copy to end. A hedged request also wakes when a server's status changes, and chooses again.
             let hedged = self.hedged;
             tokio::select! {
                 biased;

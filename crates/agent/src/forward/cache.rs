@@ -62,7 +62,7 @@ struct ResponseCacheEntry {
     known: watch::Receiver<CacheEntryState>,
     /// When a client last requested it.
     requested_at: Instant,
-    /// A datacenter that was built anew has another one.
+    /// The forwarder that has read it. A datacenter that was built anew gets a new one, which must not use this entry.
     forwarder: WeakOpaque<super::ForwarderInner>,
     /// See [`Forwarder::generation`].
     generation: u64,
@@ -237,8 +237,8 @@ impl ResponseCache {
         let waiting = async { known.wait_for(|state| state.ends_wait(index, &mut first_body)).await.is_err() };
         let is_evicted = forwarder.world().timeout(deadline.since(forwarder.now()), waiting).await == Some(true);
         if is_evicted {
-            // A server takes the rest of the wait. An unchanged response would make the client ask again at once, and
-            // evict the entry of the next one.
+            // Send the rest of the wait to a server. If the client got the unchanged response instead, it would ask
+            // again at once, and its new entry would evict that of another waiting client.
             let remaining_ms = deadline.since(forwarder.now()).as_millis().max(1);
             let request = with(head, &format!("wait={remaining_ms}ms")).unwrap_or_else(|| head.clone());
             return forwarder.send(request, ForwardedBody::nothing()).await.map(missed);
@@ -316,7 +316,7 @@ impl ResponseCacheInner {
     }
 }
 
-/// The task of an entry. It removes the entry at its end, which is that of its generation at the latest.
+/// Keeps the response of an entry up to date, and removes the entry when the refreshing or the generation ends.
 async fn refresh_task(
     inner: Weak<ResponseCacheInner>,
     forwarder: Forwarder,
@@ -423,6 +423,7 @@ fn publish_result(
             known.send_replace(CacheEntryState::Cached(response, unconfirmed_since.or(Some(forwarder.now()))));
             Some(NextQuery { index: 0, pause: limits::SYNC_RETRY })
         }
+        // The entry stays for a while, so that its clients go straight to a server.
         (CacheEntryState::TooLarge, _) => {
             known.send_replace(CacheEntryState::TooLarge);
             Some(NextQuery { index, pause: CACHE_IDLE_TTL })
@@ -434,6 +435,7 @@ fn publish_result(
     }
 }
 
+/// Sends one query, and buffers its response. `TooLarge` also if the cache has no capacity left for it.
 async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) -> CacheEntryState {
     let requested_at = forwarder.now();
     let (head, mut frames) = match forwarder.send(request, ForwardedBody::nothing()).await {
@@ -454,6 +456,7 @@ async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) 
         if body.len() > CACHED_RESPONSE_BYTES {
             return CacheEntryState::TooLarge;
         }
+        // One permit for each KiB that the body has begun, less the `kib` permits that it already holds.
         let more = u32::try_from(body.len() / 1024 + 1).unwrap_or(u32::MAX) - kib;
         if is_success && more > 0 {
             let Ok(permit) = capacity.clone().try_acquire_many_owned(more) else { return CacheEntryState::TooLarge };
@@ -480,12 +483,14 @@ impl CachedResponse {
         self.head.status.is_server_error()
     }
 
-    /// How long ago the response was certainly the newest. A query fails only long after its server was cut off from
-    /// the leader: the probes show that sooner. And after an outage, a probe can be served before the query is.
+    /// How long ago the response was last known to be the newest. Zero while a blocking query keeps it up to date.
     fn age(&self, unconfirmed_since: Option<Instant>, forwarder: &Forwarder) -> Duration {
         let (now, health) = (forwarder.now(), &forwarder.inner.health);
-        // In this order, because the outage can end in between.
+        // A query fails only long after its server was cut off from the leader, and the probes show that sooner. This
+        // is read before the recovery below, because the outage can end in between.
         let leaderless = health.leaderless_since(now);
+        // No query vouches for the response if it has no index to wait for, or if an outage has ended since its
+        // request: a probe can succeed before the query does.
         let unwatched = (self.index <= 1 || health.has_recovered_since(self.requested_at)).then_some(self.requested_at);
         let since = [unconfirmed_since, unwatched, leaderless].into_iter().flatten().min();
         since.map_or(Duration::ZERO, |since| now.since(since))

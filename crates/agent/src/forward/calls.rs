@@ -17,7 +17,8 @@ use crate::state::RequestId;
 type SuccessPredicate<'a> = &'a (dyn Fn(&[u8]) -> bool + Sync);
 
 impl Forwarder {
-    /// A handle for what every agent sends all day, and nobody waits for.
+    /// A handle for periodic requests that no client waits for. They do not keep the agent from being idle
+    /// (`demand.rs`).
     pub fn in_background(&self) -> Forwarder {
         Forwarder { is_background: true, ..self.clone() }
     }
@@ -76,6 +77,7 @@ impl Forwarder {
         RetryRule { harmless, has_id: false, whole: true, risk: RequestRisk::default(), retry, begun: self.now() }
     }
 
+    /// Sends an encoded call to one server after the other, as often as `rule` allows.
     async fn forward(
         &self,
         kind: u8,
@@ -93,6 +95,7 @@ impl Forwarder {
     }
 }
 
+/// Classifies the result of one copy of a call. `harmless` says that a second copy would do no harm.
 fn outcome(response: Result<Bytes, RpcError>, harmless: bool, is_done: SuccessPredicate<'_>) -> AttemptOutcome<Bytes> {
     match response {
         Ok(body) if is_done(&body) => AttemptOutcome::Done(body),

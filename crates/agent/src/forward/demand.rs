@@ -29,7 +29,7 @@ impl RequestActivity {
         self.open.clone()
     }
 
-    /// Waits until a deadline, but only while there is no work. Returns whether there was none.
+    /// Sleeps until the deadline and returns true, if the agent stays idle. Returns false as soon as it has work.
     pub async fn idle_until(&self, world: &World, deadline: Instant) -> bool {
         let (requested, now) = (self.requested.notified(), world.clock.now());
         self.is_idle(now) && world.timeout(deadline.since(now), requested).await.is_none()
@@ -37,6 +37,7 @@ impl RequestActivity {
 
     fn is_idle(&self, now: Instant) -> bool {
         let is_recent = |last: Instant| now.since(last) < FORWARDER_IDLE;
+        // A count of 1 is the field itself, so no request is open.
         Arc::strong_count(&self.open) == 1 && !self.last_request.locked().is_some_and(is_recent)
     }
 }

@@ -36,6 +36,7 @@ impl<F: Future + Send + 'static> Executor<F> for EvictableExecutor {
             if stream.poll_unpin(cx).is_ready() {
                 return Poll::Ready(());
             }
+            // The stream is not done. If its response is tracked, the task also ends when the budgets evict it.
             CONNECTION.with(|connection| connection.get().map_or(Poll::Pending, |it| evicted(it).poll_unpin(cx)))
         });
         drop(self.0.spawn(CONNECTION.scope(OnceCell::new(), until_evicted)));
@@ -79,7 +80,8 @@ impl hyper::body::Body for BacklogTrackedBody {
             return Poll::Ready(Some(frame.map(|frame| frame.map_data(piece))));
         }
         *has_ended = true;
-        // The task of the stream ends with the body, and only that task can reset the stream.
+        // Hold back the end of the body until its pieces are sent. The stream's task ends with the body, and without
+        // that task an eviction could not reset the stream.
         if let Some(connection) = connection {
             ready!(pin!(drained(connection)).poll(cx));
         }

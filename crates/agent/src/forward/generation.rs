@@ -24,7 +24,8 @@ struct ObservedGeneration {
 }
 
 impl CacheGeneration {
-    /// Notes the cluster that this node belongs to.
+    /// Notes the cluster that this node belongs to. A change of the cluster begins a new generation, but the first
+    /// cluster does not.
     pub fn observe_cluster(&self, cluster: Option<Uuid>) {
         self.0.send_if_modified(|seen| {
             if cluster.is_none() || cluster == seen.cluster {
@@ -37,7 +38,8 @@ impl CacheGeneration {
         });
     }
 
-    /// Notes the epoch of a server. `cluster` is the one that this node had when it sent the probe.
+    /// Notes the epoch of a server, and begins a new generation if it has risen. `cluster` is the one that this node
+    /// had when it sent the probe, so that a late response of a former cluster is ignored.
     pub fn observe_epoch(&self, cluster: Option<Uuid>, epoch: u64) {
         self.0.send_if_modified(|seen| {
             if cluster != seen.cluster {
@@ -62,7 +64,7 @@ impl Forwarder {
         self.inner.generation.number()
     }
 
-    /// Waits until [`Forwarder::generation`] is above this one.
+    /// Waits until [`Forwarder::generation`] is above `generation`.
     pub async fn generation_ended(&self, generation: u64) {
         let mut seen = self.inner.generation.0.subscribe();
         // The sender outlives this future.

@@ -1,7 +1,7 @@
 //! Probes the servers that a client agent uses, and ranks them by the result.
 //!
 //! Gossip needs seconds to notice a silent server, and never notices one that is only cut off from the other servers.
-//! A probe is `GET /v1/status/leader`, which servers of every version respond. A bad result closes no connection,
+//! A probe is `GET /v1/status/leader`, to which servers of every version respond. A bad result closes no connection,
 //! because a slow server looks the same: it makes the agent prefer another server. Only a lasting outage fails reads
 //! (`outage.rs`).
 
@@ -95,6 +95,7 @@ impl ServerProber {
     /// Whether probes have shown that `other` responds, and is better than `server`.
     pub fn prefers(&self, other: ServerEndpoint, server: ServerEndpoint) -> bool {
         let (other, server) = (self.status(other), self.status(server));
+        // Lower is better. The statuses below `Unprobed` are those of a server that responds.
         other < ServerProbeStatus::Unprobed && server != ServerProbeStatus::Unprobed && other < server
     }
 
@@ -139,7 +140,7 @@ impl ServerProber {
         }
     }
 
-    /// Has a server probed until the result is dropped, also when new requests go elsewhere.
+    /// Keeps a server among the probed ones until the result is dropped, also when new requests go elsewhere.
     pub fn track(&self, server: ServerEndpoint) -> Arc<LastHealthyProbe> {
         self.used.locked().entry(server).or_default().clone()
     }
@@ -154,6 +155,7 @@ impl ServerProber {
     /// that is one server. The results of all others are forgotten.
     fn select(&self, known: Vec<ServerEndpoint>) -> BTreeSet<ServerEndpoint> {
         let mut used = self.used.locked();
+        // The map holds one pointer, and each open request another one.
         used.retain(|_, requests| Arc::strong_count(requests) > 1);
         let mut selected: BTreeSet<ServerEndpoint> = used.keys().copied().collect();
         for (rank, server) in known.into_iter().enumerate() {
@@ -165,6 +167,7 @@ impl ServerProber {
                 _ => {}
             }
         }
+        // Forget the other servers. Returning false wakes nobody.
         self.statuses.send_if_modified(|all| {
             all.retain(|server, _| selected.contains(server));
             false
@@ -177,18 +180,21 @@ impl ServerProber {
 pub(super) async fn monitor(inner: Opaque<ForwarderInner>) {
     let (inner, mut members) = (&*inner, inner.members.clone());
     let (mut probes, mut probed) = (FuturesUnordered::new(), BTreeSet::new());
-    // A server decides by its probes before it sends a request: whether to relay (R9), and whether a datacenter is down (D2).
+    // Only a client agent probes less often while it is idle. A server needs fresh probes before it sends a request: to
+    // decide whether to relay (R9), and whether a datacenter is down (D2).
     let may_idle = inner.remote.is_none() && matches!(members, ServerListSource::Gossip(_));
     loop {
         let changed = inner.health.changed();
         inner.generation.observe_cluster(inner.identity.cluster());
         let needed = members.are_needed();
         if !needed {
-            // Each connection ends after its last response.
+            // This server does not lag, so it needs no connections to the others. Each ends after its last response.
             inner.links.locked().clear();
             inner.pool.clear();
         }
         let known = if needed { inner.known() } else { Vec::new() };
+        // Start a probe of each selected server that is not in `probed`. A probe's future includes the pause after it,
+        // so the server stays in `probed` until its next probe is due.
         for server in inner.health.select(known).into_iter().filter(|server| probed.insert(*server)) {
             probes.push(async move {
                 let (begun, interval) = (inner.world.clock.now(), inner.world.sleep(limits::SERVER_PROBE_INTERVAL));
@@ -198,7 +204,8 @@ pub(super) async fn monitor(inner: Opaque<ForwarderInner>) {
                     && inner.health.status(server) == ServerProbeStatus::Healthy
                     && inner.demand.idle_until(&inner.world, begun + limits::IDLE_PROBE_INTERVAL).await
                 {
-                    // With the next probe, so that the server wakes up once for both connections.
+                    // Ping the connection for calls together with the next probe, so that the server wakes up once for
+                    // both connections.
                     ping_now(&inner.pool.get(server.0, Some(server.1)));
                     close_unprobed(inner);
                 }
@@ -226,6 +233,7 @@ fn close_unprobed(inner: &ForwarderInner) {
     }
 }
 
+/// Probes a server once. While the response is missing, the server's status falls to `Slow` and then to `Down`.
 async fn probe(inner: &ForwarderInner, server: ServerEndpoint) {
     let (world, health) = (&inner.world, &inner.health);
     let begun = world.clock.now();
@@ -236,6 +244,8 @@ async fn probe(inner: &ForwarderInner, server: ServerEndpoint) {
         (SERVER_DOWN, ServerProbeStatus::Down),
         (limits::RPC_SILENCE, ServerProbeStatus::Down),
     ] {
+        // Each timeout counts from the start of the probe. `max` keeps the worse status, so that a server that is
+        // `Down` does not rise to `Slow`.
         match world.timeout((begun + timeout).since(world.clock.now()), &mut exchange).await {
             Some(status) => return health.set(server, status.unwrap_or(ServerProbeStatus::Down)),
             None => health.set(server, late.max(health.status(server))),
@@ -243,6 +253,7 @@ async fn probe(inner: &ForwarderInner, server: ServerEndpoint) {
     }
 }
 
+/// Sends one probe, and notes what its response says about the cluster. `None` if the connection fails.
 async fn exchange(inner: &ForwarderInner, server: ServerEndpoint) -> Option<ServerProbeStatus> {
     let (sent, cluster) = (inner.world.clock.now(), inner.identity.cluster());
     inner.health.healthy.locked().get_or_insert(sent);
@@ -253,10 +264,12 @@ async fn exchange(inner: &ForwarderInner, server: ServerEndpoint) -> Option<Serv
     let (head, body) = response.into_parts();
     let leader = Limited::new(body, limits::RPC_ERROR_TEXT).collect().await.ok()?.to_bytes();
     *inner.health.responded.locked() = Some(inner.world.clock.now());
+    // The body is the leader's address as a JSON string. It is empty if the server knows no leader, or lags.
     if !head.status.is_success() || leader.trim_ascii() == b"\"\"" {
         probe!("a forwarder finds a server without a leader");
         return Some(ServerProbeStatus::Leaderless);
     }
+    // The server is healthy. Tell the requests that are open there (`suspects.rs`), and read the headers.
     if let Some(confirmed) = inner.health.used.locked().get(&server) {
         *confirmed.0.locked() = Some(sent);
     }
@@ -270,6 +283,7 @@ async fn exchange(inner: &ForwarderInner, server: ServerEndpoint) -> Option<Serv
     if let Some(epoch) = number(EPOCH) {
         inner.generation.observe_epoch(cluster, epoch);
     }
+    // A long gap since the last healthy probe was an outage, after which cached responses are read again.
     let mut healthy = inner.health.healthy.locked();
     let now = inner.world.clock.now();
     if healthy.is_some_and(|last| now.since(last) > SERVER_OUTAGE) {

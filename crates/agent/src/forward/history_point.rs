@@ -44,13 +44,15 @@ impl ClusterHistoryPoint {
     }
 }
 
-/// On a server: lets `respond` respond, unless the request comes from a host that has seen what this cluster lacks.
+/// On a server: passes a request to `handler`, unless its agent has seen a point of the history that this cluster
+/// lacks, as after a rollback.
 pub async fn check_point_and_serve<F: Future<Output = Response<Body>>>(
     store: &Store,
     mut request: Request<Body>,
     handler: impl FnOnce(Request<Body>) -> F,
 ) -> Response<Body> {
-    // The point of another cluster says nothing here: the rules for forks have let that host change its cluster.
+    // The point of another cluster is replaced by the default, which every history has: the rules for forks have let
+    // that host change its cluster.
     let testimony =
         request.headers_mut().remove(POINT).as_ref().and_then(ClusterHistoryPoint::of).zip(store.cluster_id());
     let point = testimony
@@ -69,14 +71,15 @@ pub async fn check_point_and_serve<F: Future<Output = Response<Body>>>(
     }
 
     let mut response = handler(request).await;
+    // An agent whose point was confirmed gets this server's point, which it remembers from then on.
     if let Some(((_, cluster), point)) = testimony.filter(|_| is_confirmed).zip(store.read_local(State::point)) {
         response.headers_mut().insert(POINT, ClusterHistoryPoint { cluster, point }.header());
     }
     response
 }
 
-/// Whether a request waits for the leader's verdict. What needs no leader must work in an outage, so only its agent's probes
-/// find out.
+/// Whether a request with an unconfirmed point waits for the leader's verdict. Stale reads and `/v1/status/` must work
+/// without a leader, so they do not. The agent's own probes do, if this server is up to date.
 fn awaits_verdict(store: &Store, request: &Request<Body>) -> bool {
     let uri = request.uri();
     if uri.path().starts_with("/v1/status/") {
@@ -85,7 +88,8 @@ fn awaits_verdict(store: &Store, request: &Request<Body>) -> bool {
     !(request.method().is_safe() && (has_parameter(uri, "stale") || has_parameter(uri, "max_stale")))
 }
 
-/// The refusal, unless the host may be served.
+/// Evaluates a point in a state that the leader has confirmed. Returns the refusal, or `None` if the host may be
+/// served. `prober` is the host's name if the request is its own probe.
 async fn call_leader(store: &Store, prober: Option<String>, point: TimelinePoint) -> Option<Response<Body>> {
     let refuse = |error: Error, try_another| {
         let mut response = Response::new(Body::from(error.to_string()));
@@ -104,7 +108,8 @@ async fn call_leader(store: &Store, prober: Option<String>, point: TimelinePoint
             response.headers_mut().insert(POINT, REFUSED);
             Some(response)
         }
-        // The agent asks again. Its next probe makes the fences rise.
+        // There is no verdict, or the host has seen higher fences than this cluster has. The agent asks again, and in
+        // the second case its next probe makes the cluster raise its fences.
         Some(Ok(TimelineVerdict::LiftFences) | Err(_)) | None => {
             Some(refuse(Error::Retry(NO_LEADER.into()), HeaderValue::from_static("true")))
         }

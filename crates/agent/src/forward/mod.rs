@@ -105,7 +105,7 @@ pub const CLIENT: HeaderName = HeaderName::from_static("x-quorate-client");
 pub const ITSELF: HeaderName = HeaderName::from_static("x-quorate-itself");
 /// The header of a refusal that says: nothing was done, and another server may be able to do it.
 pub const ELSEWHERE: HeaderName = HeaderName::from_static("x-quorate-elsewhere");
-/// Its value if asking the same server again is of no use.
+/// The value of `ELSEWHERE` if asking the same server again is of no use.
 pub const ONCE: HeaderValue = HeaderValue::from_static("once");
 /// The header with the datacenters that a request has passed, its client's first.
 pub const ORIGIN: HeaderName = HeaderName::from_static("x-quorate-origin");
@@ -298,6 +298,7 @@ impl Forwarder {
         let client = head.extensions.get::<crate::budget::BudgetClient>().copied();
         let _queued = self.inner.remote.as_ref().map(|remote| remote.reserve(client, &content)).transpose()?;
         head.headers.entry(AGENT).or_insert_with(|| self.inner.name.clone());
+        // Decide whether the request may be repeated: it is harmless, or a write that gets a request id here.
         let harmless = [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method);
         let begun = self.inner.world.clock.now();
         let harmless = harmless || head.uri.path().starts_with("/v1/session/renew/");
@@ -308,6 +309,8 @@ impl Forwarder {
         let rule =
             RetryRule { harmless, has_id: write.is_some(), whole, risk, retry: RetryPolicy::UntilLeaderWait, begun };
         let outage = OutageWatch::default();
+        // Sends one copy, and classifies its result for `retry_state.rs`. A 504 means that the server does not know
+        // whether the write was done.
         let attempt = |server| {
             inner.send_to(server, content.request(&head), whole).map(|outcome| match outcome {
                 Ok(refusal) if refusal.headers().get(&ELSEWHERE) == Some(&ONCE) => {
@@ -330,6 +333,7 @@ impl Forwarder {
             })
         };
         let search = pin!(rule.run(self, attempt));
+        // A blocking query or a `consistent` read also fails when the probes show a lasting outage (`outage.rs`).
         if !outage::ends(&head) {
             return search.await;
         }
@@ -399,6 +403,7 @@ impl ForwarderInner {
     /// nodes, and remains it.
     fn known(&self) -> Vec<ServerEndpoint> {
         let mut servers = self.members.list();
+        // Rendezvous hashing: a server that joins or leaves does not change the order of the others.
         let order = |id: &Uuid| XxHash3_128::oneshot(&[self.identity.node.into_bytes(), id.into_bytes()].concat());
         servers.sort_by_cached_key(|(_, id)| order(id));
         servers
@@ -427,6 +432,7 @@ impl ForwarderInner {
             () = self.superseded(server), if movable => Err(format!("{} was not asked: no connection yet", server.0)),
         };
         let mut link = link.map_err(|reason| ForwardFailure { reason, undone: true })?;
+        // Only the simulator injects a fault: a lost request, or a lost or delayed response.
         let world = &self.world;
         let fault = world.entropy.call_fault(FORWARDED_REQUEST);
         let lost = |undone| Err(ForwardFailure { reason: format!("{} was lost before it answered", server.0), undone });
@@ -444,6 +450,8 @@ impl ForwarderInner {
             Ok(_) if is_lost || fault == Some(CallFault::ResponseLost) => lost(false),
             Ok(reply) => Ok(reply.map(Body::new)),
             Err(mut error) => {
+                // Nothing was done if hyper hands the request back unsent, or if the server says that it has not read
+                // it.
                 let undone = error.take_message().is_some() || was_not_read(error.error());
                 Err(ForwardFailure {
                     reason: format!("{} was lost before it answered: {}", server.0, error.into_error()),
@@ -453,7 +461,8 @@ impl ForwarderInner {
         }
     }
 
-    /// Only a witness sends a point. Any other one comes from a client.
+    /// Adds to a request how far this node has seen the cluster come (`witness.rs`). A forwarder without a witness
+    /// removes the header, because it can only come from a client.
     fn testify(&self, request: &mut Request<Body>) {
         match &self.witness {
             Some(witness) => witness.testify(request.headers_mut()),
@@ -461,11 +470,12 @@ impl ForwarderInner {
         }
     }
 
+    /// Passes to the witness whether the server has confirmed or refused the point that `testify` has sent.
     fn hear_verdict<B>(&self, response: &mut Response<B>) {
         self.witness.iter().for_each(|witness| witness.hear(response.headers_mut()));
     }
 
-    /// Why requests fail at once.
+    /// Why requests fail at once: the other datacenter is down, or the servers lack what this node has seen.
     fn obstacle(&self) -> Option<Error> {
         self.unreachable().or_else(|| self.witness.as_ref()?.objection())
     }
@@ -474,6 +484,7 @@ impl ForwarderInner {
     async fn link(&self, server: ServerEndpoint) -> Result<SendRequest<Body>> {
         let link = {
             let mut links = self.links.locked();
+            // This bounds the map, which would otherwise keep every server that was ever used.
             if links.len() >= limits::MAX_SERVERS {
                 links.clear();
             }
@@ -486,6 +497,7 @@ impl ForwarderInner {
         {
             return Ok(open.clone());
         }
+        // Open an RPC stream to the server, and speak HTTP/2 inside it.
         let (outgoing, incoming) = self.pool.get(server.0, Some(server.1)).stream(STREAM).await?;
         let shaken = http2::Builder::new(HyperExecutor(self.world.clone()))
             .initial_stream_window_size(limits::CARRIED_WINDOW)
@@ -493,7 +505,7 @@ impl ForwarderInner {
             .handshake(TokioIo::new(pipe::pipe(incoming, outgoing)))
             .await;
         let (open, connection) = shaken.map_err(|error| Error::Retry(format!("{}: {error}", server.0)))?;
-        // Its errors are the errors of its requests.
+        // This task drives the connection. Its error can be dropped, because the requests get it too.
         self.world.spawn(connection.map(drop));
         Ok(link.insert((credentials_version, open)).1.clone())
     }

@@ -31,7 +31,7 @@ pub(super) fn ends(head: &Parts) -> bool {
 /// Watches the probes for one read.
 #[derive(Default)]
 pub(super) struct OutageWatch {
-    /// When a server has last sent the read elsewhere.
+    /// When a server has last refused the read with the header `ELSEWHERE`.
     refused: Mutex<Option<Instant>>,
     refusal: Notify,
 }
@@ -44,16 +44,19 @@ impl OutageWatch {
 
     /// Waits until the read must fail.
     pub async fn failure(&self, ForwarderInner { world, health, .. }: &ForwarderInner) -> Error {
-        // It adds up pauses and reads no clock, so that a process that has stood still gets the time for new probes.
+        // How long this read has watched the outage. It is a sum of pauses and not a difference of clock readings, so
+        // that a process that was suspended gets the time for new probes.
         let mut watched = Duration::ZERO;
         loop {
             health.none_healthy().await;
+            // Once the grace period is over, a server's refusal cuts the pause short.
             if watched < limits::LAG_GRACE {
                 world.sleep(limits::SERVER_PROBE_INTERVAL).await;
             } else {
                 world.timeout(limits::SERVER_PROBE_INTERVAL, self.refusal.notified()).await;
             }
             let now = world.clock.now();
+            // A recent healthy probe starts the count anew.
             watched = health.leaderless_since(now).map_or(Duration::ZERO, |_| watched + limits::SERVER_PROBE_INTERVAL);
             if watched >= limits::LAG_GRACE
                 && let Some(cause) = self.cause(health, now)
@@ -66,8 +69,10 @@ impl OutageWatch {
         }
     }
 
+    /// Why the read must fail now. `None` if it goes on waiting.
     fn cause(&self, health: &ServerProber, now: Instant) -> Option<&'static str> {
         let since = health.leaderless_since(now)?;
+        // Either no server responds at all, or one has refused this read since the outage began.
         if health.is_silent(now) && now.since(since) >= limits::AGENT_CUT_OFF {
             Some("no server responds to this agent")
         } else if *self.refused.locked() > Some(since) && now.since(since) >= limits::LEADER_WAIT {

@@ -18,7 +18,7 @@ pub struct PollGroup<S: PollSource> {
     changed: Notify,
 }
 
-/// Takes a query out of its line when the client disconnects.
+/// Takes a query, whose id this holds, out of its group when the client disconnects.
 pub struct PollGroupMembership<S: PollSource>(Arc<PollGroup<S>>, u64);
 
 impl<S: PollSource> PollGroup<S> {
@@ -37,7 +37,7 @@ impl<S: PollSource> PollGroup<S> {
         Some(PollGroupMembership(self.clone(), id))
     }
 
-    /// Waits until a poll is due. `None` when the line has been empty for `idle`.
+    /// Waits until a poll is due. `None` when the group has had no query for the time `idle`.
     pub async fn next_poll(&self, world: &World, idle: Duration) -> Option<PlannedPoll<S::Request>> {
         loop {
             let has_queries = {

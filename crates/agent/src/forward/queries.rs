@@ -1,5 +1,5 @@
-//! Decides when an agent polls a server for the blocking queries that share the poll, and which of them a response may
-//! respond. It does no I/O.
+//! Decides when an agent polls a server for the blocking queries that share the poll, and which of them may get its
+//! response. It does no I/O.
 //!
 //! A poll *covers* the queries that had arrived when it was sent, and only they may get its response (R7, A1). While no query
 //! is ready, the poll waits at the server. If it brings a change for queries that it does not cover, one *confirmation*
@@ -18,7 +18,7 @@ pub trait PollSource {
     /// What a poll sends besides its wait.
     type Request;
 
-    /// Whether a new query may join so many others.
+    /// Whether a new query may join those that wait. `_others` is their number.
     fn admit(&mut self, _query: &mut Self::Query, _others: usize) -> bool {
         true
     }
@@ -75,6 +75,7 @@ impl<S: PollSource> PollScheduler<S> {
     /// Returns the id of the query, or `None` if the source does not admit it.
     pub(super) fn add(&mut self, mut query: S::Query) -> Option<u64> {
         self.source.admit(&mut query, self.waiting.len()).then_some(())?;
+        // No open poll covers the new query. So it needs a new one at its confirmation time, or else at its deadline.
         let alarm = self.source.confirmation_time(&query).unwrap_or_else(|| self.deadline(&query));
         self.alarm = Some(self.alarm.map_or(alarm, |earlier| earlier.min(alarm)));
         self.last_id += 1;
@@ -90,12 +91,14 @@ impl<S: PollSource> PollScheduler<S> {
     pub(super) fn next_poll(&mut self, now: Instant) -> Option<PlannedPoll<S::Request>> {
         let deadline = self.waiting.values().map(|query| self.deadline(query)).min()?;
         let confirmation = self.waiting.values().filter_map(|query| self.source.confirmation_time(query)).min();
+        // If a confirmation is planned for later, send nothing until then, or until the first deadline.
         self.alarm = confirmation.map(|time| time.min(deadline)).filter(|time| *time > now);
         if self.alarm.is_some() {
             return None;
         }
-        // The server adds its jitter.
+        // The server extends a wait by up to 1/n as jitter. Asking for n/(n+1) of the time left keeps the deadline.
         let wait = deadline.since(now) * limits::WAIT_JITTER_FRACTION / (limits::WAIT_JITTER_FRACTION + 1);
+        // The poll does not wait if a confirmation is due, or if no time is left.
         let wait = Some(wait).filter(|wait| confirmation.is_none() && !wait.is_zero());
         Some(PlannedPoll { request: self.source.request(&self.waiting, wait, now), wait, covers: self.last_id })
     }
@@ -118,7 +121,8 @@ impl<S: PollSource> PollScheduler<S> {
         self.waiting.values_mut().for_each(|query| change(&self.source, query));
     }
 
-    /// The latest end of a query (R8). All queries whose wait is over by then end with it, so they share a poll.
+    /// The latest end of a query: its wait plus the largest jitter (R8). All queries whose wait is over by then end
+    /// with it, so they share a poll.
     fn deadline(&self, query: &S::Query) -> Instant {
         let (arrived, wait) = self.source.wait(query);
         arrived + wait + wait / limits::WAIT_JITTER_FRACTION

@@ -32,7 +32,8 @@ impl LaggingServerRelay {
         }
     }
 
-    /// The forwarder, if this server has a lag that `matters`, and another server is current.
+    /// The forwarder to the other servers, if this server lags for a reason that `matters` accepts, and a probe has
+    /// found another server healthy.
     pub(crate) fn diversion(&self, matters: fn(LagReason) -> bool) -> Option<&Forwarder> {
         let has_better = self.forwarder.inner.health.has(ServerProbeStatus::Healthy);
         (has_better && self.store.raft().lag().is_some_and(matters)).then_some(&self.forwarder)

@@ -52,10 +52,12 @@ impl RemoteDatacenterQueue {
         self.queued.locked()
     }
 
-    /// A client may take three quarters of what the others have left.
+    /// Reserves room for a request in the queue of the datacenter. A client may take three quarters of what the other
+    /// clients have left, so that it never fills the queue alone.
     pub fn reserve(&self, client: Option<BudgetClient>, content: &ForwardedBody) -> Result<QueueReservation<'_>> {
         let body = match content {
             ForwardedBody::Whole(bytes) => bytes.len(),
+            // The size of a streamed body is unknown, so it counts as one flow-control window.
             ForwardedBody::Once(_) => limits::CARRIED_WINDOW as usize,
         };
         let (bytes, mut queued) = (body + WAN_REQUEST_BYTES as usize, self.queued());
@@ -108,7 +110,7 @@ impl ForwarderInner {
 }
 
 impl Forwarder {
-    /// Creates the way from this server, which has this name, to another datacenter.
+    /// Creates the forwarder from this server to another datacenter. `name` is this server's node name.
     pub(crate) fn to_datacenter(world: &World, name: &str, datacenter: &RemoteDatacenter) -> Forwarder {
         let remote = RemoteDatacenterQueue::new(&datacenter.name);
         Forwarder::start(

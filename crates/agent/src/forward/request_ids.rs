@@ -41,12 +41,15 @@ struct RequestIdWriter {
     incarnation: Option<WriterIncarnation>,
 }
 
+/// A series of request ids with one random `id`. The servers remember the results of its writes together.
 struct WriterIncarnation {
     id: Uuid,
+    /// A number of entries that were applied before any of the open writes began.
     born: u64,
     begun: Instant,
+    /// The sequence number of the newest write. 0 before the first one.
     last: u64,
-    /// The writes that can still be repeated.
+    /// The sequence numbers of the writes that can still be repeated.
     open: BTreeSet<u64>,
 }
 
@@ -82,27 +85,29 @@ impl RequestIds {
         if writer.observed.is_some_and(|(_, last)| at < last) {
             return;
         }
-        // After an outage, the servers may have another log.
+        // After an outage, or with fewer entries than at the incarnation's birth, the servers may have another log.
+        // Then the next write begins a new incarnation.
         let outage = writer.observed.is_some_and(|(_, last)| at.since(last) > limits::ENTRIES_MAX_AGE);
         probe!(outage && writer.incarnation.is_some(), "an outage ends the incarnation of an agent's request ids");
         writer.incarnation.take_if(|incarnation| outage || entries < incarnation.born);
         writer.observed = Some((entries, at));
     }
 
-    /// The id for a new write, if it can have one.
+    /// The id for a new write. `None` without a recent probe, or if the oldest open write is too many writes back.
     pub fn open(&self, world: &World) -> Option<OpenWrite<'_>> {
         let (now, mut writer) = (world.clock.now(), self.writer());
         let (born, _) = writer.observed.filter(|(_, at)| now.since(*at) <= limits::ENTRIES_MAX_AGE)?;
-        // Replaced before the state can forget it, even if none of its writes has reached the log.
+        // End the incarnation well before the servers can forget it, even if none of its writes has reached the log.
         writer.incarnation.take_if(|incarnation| now.since(incarnation.begun) >= limits::REQUEST_MEMORY / 2);
         let new = || WriterIncarnation { id: world.entropy.uuid(), born, begun: now, last: 0, open: BTreeSet::new() };
         let current = writer.incarnation.get_or_insert_with(new);
-        // A full state forgets early, and then refuses an old `born`. A newer one is safe while no write is open: it
-        // comes with a watermark above all earlier writes.
+        // Servers that remember too many incarnations forget some early, and then refuse an old `born`. Raising it is
+        // safe while no write is open, because the next id also acknowledges all earlier writes.
         if current.open.is_empty() {
             current.born = born;
         }
         let sequence = current.last + 1;
+        // The oldest write that may still be repeated. The servers can forget the results of those before it.
         let watermark = current.open.first().copied().unwrap_or(sequence);
         if sequence - watermark >= limits::OPEN_REQUESTS as u64 {
             return None;

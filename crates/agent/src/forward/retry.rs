@@ -56,6 +56,8 @@ impl RetryRule {
         })
     }
 
+    /// Does what `RetryState` decides, and tells it each result, until the request has an outcome. A pass tries each
+    /// server once.
     async fn repeat<T, F>(&self, inner: &ForwarderInner, mut attempt: impl FnMut(ServerEndpoint) -> F) -> Result<T>
     where
         F: Future<Output = AttemptOutcome<T>>,
@@ -79,9 +81,12 @@ impl RetryRule {
                 RetryAction::GiveUp(result) => return result.map_err(|error| explain(error, inner, &suspects)),
             };
             let now = inner.world.clock.now();
+            // `None` means that the pass is over: no copy is open, and no further one is sent.
             action = match ended {
                 Some((copy, outcome)) => {
+                    // True for a blocking query whose server was still healthy well after its arrival.
                     let has_waited = suspects.has_survived(&copy);
+                    // The server got the copy and gave no response, so the request may have crashed it.
                     if matches!(outcome, AttemptOutcome::Lost(_) | AttemptOutcome::Interrupted(_)) {
                         suspects.add(copy, now);
                     }
@@ -98,7 +103,7 @@ impl RetryRule {
     }
 }
 
-/// Says so if a server was left out to protect it.
+/// Adds to an error that the request was kept from some servers, if so, because it may have crashed another one.
 fn explain(error: Error, inner: &ForwarderInner, suspects: &SuspectedServers) -> Error {
     const WITHHELD: &str = "The request goes to no further server, because it may be what has stopped a server";
     if inner.known().into_iter().all(|server| suspects.allows(server, std::iter::empty(), &inner.health)) {
@@ -106,7 +111,8 @@ fn explain(error: Error, inner: &ForwarderInner, suspects: &SuspectedServers) ->
     }
     probe!("a request that may have stopped servers goes to no other");
     match (error, &inner.members) {
-        // After `Retry`, an agent in front of this server would try the others itself.
+        // A relaying server reports that it is busy. After `Retry`, the agent in front of it would send the request to
+        // the other servers itself.
         (Error::Retry(reason), ServerListSource::Raft(_)) => busy::relayed(format!("{reason}. {WITHHELD}")),
         (Error::Retry(reason), _) => Error::Retry(format!("{reason}. {WITHHELD}")),
         (Error::Unknown(reason), _) => Error::Unknown(format!("{reason}. {WITHHELD}")),

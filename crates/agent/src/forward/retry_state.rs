@@ -22,7 +22,7 @@ pub(super) enum AttemptOutcome<T> {
     Unknown(Result<T>),
     /// It may have been done, but the response was lost.
     Lost(Error),
-    /// The same for a request that changes nothing.
+    /// The response was lost, but a second copy of the request does no harm.
     Interrupted(Error),
 }
 
@@ -59,6 +59,7 @@ pub(super) struct RetryState<'a, T> {
     unknown: Option<Result<T>>,
     /// Whether the last copy was a blocking query that had waited at its server.
     has_waited: bool,
+    /// Whether the one extra pass is unused that a blocking query gets even after the time for passes is over.
     has_spare_pass: bool,
 }
 
@@ -71,7 +72,7 @@ impl<'a, T> RetryState<'a, T> {
         RetryState { rule, allowance, refusal: None, unknown: None, has_waited: false, has_spare_pass: true }
     }
 
-    /// `unreachable` says why no server of the request's datacenter can be used.
+    /// Begins a pass over the servers. If `unreachable` says why none of them can be used, the request ends instead.
     pub fn begin_pass(&mut self, unreachable: Option<Error>) -> RetryAction<T> {
         (self.refusal, self.has_waited) = (None, false);
         match unreachable {
@@ -80,6 +81,8 @@ impl<'a, T> RetryState<'a, T> {
         }
     }
 
+    /// Takes the outcome of one copy, and decides the next step. `is_unreachable` says whether no server can be used
+    /// any more.
     pub fn end_copy(
         &mut self,
         outcome: AttemptOutcome<T>,
@@ -92,6 +95,7 @@ impl<'a, T> RetryState<'a, T> {
             "R3: a write without an id was repeated after it may have been done"
         );
         self.has_waited = has_waited;
+        // Remember what the client may have to be told, and find which further copies this outcome allows.
         let allowed = match outcome {
             AttemptOutcome::Done(response) => {
                 probe!(self.unknown.is_some(), "a second copy of a forwarded write succeeds");
@@ -103,7 +107,7 @@ impl<'a, T> RetryState<'a, T> {
                 self.note(Err(error), RetryAllowance::MorePasses)
             }
             AttemptOutcome::Unreachable(refusal) => self.note(refusal, RetryAllowance::ThisPass),
-            // No open copy of a read has to be waited for.
+            // A harmless request ends with its first refusal, because its open copies cannot change the outcome.
             AttemptOutcome::Refused(refusal) if rule.harmless && !tries_all => return RetryAction::Return(refusal),
             AttemptOutcome::Refused(refusal) => {
                 self.refusal = Some(refusal);
@@ -121,12 +125,14 @@ impl<'a, T> RetryState<'a, T> {
                 if rule.is_repeatable() { RetryAllowance::MorePasses } else { RetryAllowance::Nothing }
             }
         };
+        // The strictest outcome so far counts. A body that was streamed cannot be sent again.
         self.allowance =
             if rule.whole && !is_unreachable() { self.allowance.min(allowed) } else { RetryAllowance::Nothing };
         if self.allowance == RetryAllowance::Nothing { RetryAction::AwaitOpen } else { RetryAction::Send }
     }
 
-    /// No copy is open, and no further one is sent in this pass. `is_late` if the time for passes is over.
+    /// Ends a pass, once no copy is open: begins another one, or gives up. `is_late` says that the time for passes is
+    /// over.
     pub fn end_pass(&mut self, is_late: bool) -> RetryAction<T> {
         if self.allowance == RetryAllowance::MorePasses {
             // A rolling restart ends a blocking query at each server in turn, and by then the first one is back.
@@ -137,10 +143,12 @@ impl<'a, T> RetryState<'a, T> {
                 return RetryAction::BeginPass { after_pause: true };
             }
         }
+        // An unknown outcome goes before a refusal, because the client must learn that its write may have been done.
         RetryAction::GiveUp(self.unknown.take().or(self.refusal.take()).unwrap_or_else(|| Err(nobody())))
     }
 
-    /// Notes why a server has not done the request, unless an earlier outcome has ended the search.
+    /// Notes why a server has not done the request, unless an earlier outcome has ended the search. Returns `allowed`
+    /// unchanged.
     fn note(&mut self, refusal: Result<T>, allowed: RetryAllowance) -> RetryAllowance {
         if self.allowance > RetryAllowance::Nothing {
             self.refusal = Some(refusal);

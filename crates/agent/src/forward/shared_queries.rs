@@ -47,7 +47,8 @@ struct WholeResponse {
 struct WaitingQuery {
     arrived: Instant,
     wait: Duration,
-    /// Other permissions have ended a wait since it arrived. That raises no index, so its own wait would miss them.
+    /// Whether a change of permissions has ended a poll since this query arrived. Such a change raises no index, so a
+    /// poll that waits would miss it.
     has_new_permissions: bool,
     /// Gets the response. If this is dropped, the response was too large to be copied, and the client reads its own.
     responder: oneshot::Sender<Result<Response<Body>>>,
@@ -78,6 +79,7 @@ impl SharedQueries {
     /// Those of [`Forwarder::send`].
     pub async fn serve(&self, forwarder: &Forwarder, head: Parts, wait: Duration) -> Result<Response<Body>> {
         let (arrived, (responder, receiver)) = (forwarder.now(), oneshot::channel());
+        // Join the group of equal queries (a line). The first query creates it, and starts the task that polls for it.
         let registration = {
             let mut lines = self.lines.locked();
             let line = lines.entry(read_key(&head, &[])).or_insert_with_key(|key| {
@@ -91,18 +93,19 @@ impl SharedQueries {
             return response;
         }
         drop(registration);
-        // Its poll has ended. A second wait would miss what has ended it without a new index, such as other
-        // permissions.
+        // The response was too large to share, so this client reads its own. It must not wait again, or it would miss a
+        // change that has raised no index, such as one of permissions.
         forwarder.send(with_wait(&head, Duration::ZERO), ForwardedBody::nothing()).await
     }
 }
 
-/// Polls for the queries of a line, until none is left.
+/// Polls a server for one group of equal queries and hands out the responses, until no query is left.
 async fn serve(lines: Arc<PollGroups>, forwarder: Forwarder, key: ReadKey, line: Arc<PollGroup<WholeResponse>>) {
     let world = forwarder.world();
     loop {
         while let Some(poll) = line.next_poll(world, Duration::ZERO).await {
             let sent = forwarder.now();
+            // A poll that waits is given up when a query needs a new one, or when all clients have gone.
             let response = tokio::select! {
                 biased;
                 response = forwarder.send(poll.request.clone(), ForwardedBody::nothing()) => response,
@@ -115,6 +118,7 @@ async fn serve(lines: Arc<PollGroups>, forwarder: Forwarder, key: ReadKey, line:
             let has_new_permissions =
                 response.as_ref().is_ok_and(|response| ends_early_without_change(&poll, response, took));
             let response = world.fault_point(FaultPoint::SharedQuery).await.and(response);
+            // Only the queries that had arrived when the poll was sent get its response. The others go on waiting.
             let mut clients = Vec::new();
             line.queries().settle(&poll, |_, query, is_covered| {
                 if !is_covered {
@@ -128,6 +132,7 @@ async fn serve(lines: Arc<PollGroups>, forwarder: Forwarder, key: ReadKey, line:
             });
             let count = clients.len();
             probe!(count > 1, "several blocking queries are forwarded as one");
+            // Read and copy the body, unless all these clients disconnect first.
             let responses = tokio::select! {
                 biased;
                 _ = join_all(clients.iter_mut().map(oneshot::Sender::closed)) => continue,
@@ -138,6 +143,7 @@ async fn serve(lines: Arc<PollGroups>, forwarder: Forwarder, key: ReadKey, line:
                 let _ = client.send(response);
             }
         }
+        // Queries join under this lock, so none can join between the check and the removal.
         let mut lines = lines.locked();
         if line.queries().is_empty() {
             lines.remove(&key);
@@ -146,8 +152,10 @@ async fn serve(lines: Arc<PollGroups>, forwarder: Forwarder, key: ReadKey, line:
     }
 }
 
-/// Whether a poll has ended before its time, with an index that is not above the one that it has waited for.
+/// Whether a poll has ended before its time, with an index that is not above the one that it has waited for. That is
+/// how a change of permissions shows.
 fn ends_early_without_change(poll: &PlannedPoll<Parts>, response: &Response<Body>, took: Duration) -> bool {
+    // The tolerance is 1% of the wait, for clocks of different speed, plus a fixed time.
     let is_early = poll.wait.is_some_and(|wait| wait.saturating_sub(took) > wait / 100 + EARLY_RESPONSE);
     let requested =
         poll.request.uri.query().and_then(|query| query.split('&').find_map(|it| it.strip_prefix("index=")));

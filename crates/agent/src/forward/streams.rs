@@ -36,7 +36,8 @@ impl AgentStreams {
         let service = service_fn(move |request: Request<hyper::body::Incoming>| {
             handler(request.map(Body::new)).map(|response| Ok::<_, Infallible>(tracked(response)))
         });
-        // The budget of waits must end first, so that waits never fill the connection.
+        // Allow at least as many streams as the node allows waits, so that blocking queries run out of their budget
+        // before they fill the connection.
         let waits = NodeMemory::of(world).capacity(BudgetResource::Waits);
         let streams = limits::CARRIED_AT_ONCE.max(waits as u32);
         {

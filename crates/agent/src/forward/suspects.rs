@@ -1,9 +1,10 @@
 //! Keeps a request from stopping one server after the other.
 //!
-//! A server that a request has stopped looks like one that has crashed for another reason, and of three servers the second is
-//! a majority. So the request decides. A costly one goes to no other server after a crash. Any other goes to a second one
-//! (R9), but to no third while those two are down. A server that refuses a connection or stops in order never counts, nor does
-//! one that was healthy well after a blocking query had arrived. The same server may always be tried again.
+//! A server that a request has crashed looks like one that has crashed for another reason, and losing two of three
+//! servers loses the quorum. So the kind of request decides. A costly one goes to no other server after a crash. Any
+//! other goes to a second one (R9), but to no third while those two are down. A server that refuses a connection or
+//! stops in order never counts, nor does one that was healthy well after a blocking query had arrived. The same server
+//! may always be tried again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,7 +64,7 @@ impl SuspectedServers {
         SuspectedServers { risk, lost: Vec::new() }
     }
 
-    /// Whether the server has shown that this copy does it no harm.
+    /// Whether the copy is a blocking query whose server was still healthy `QUERY_PROBATION` after it was sent.
     pub fn has_survived(&self, copy: &DispatchedRequest) -> bool {
         self.risk.waits && copy.confirmed.is_after(copy.sent + QUERY_PROBATION)
     }
@@ -76,18 +77,23 @@ impl SuspectedServers {
         }
     }
 
-    /// Whether a server may get a copy beside the open ones. A server that runs out of memory is silent before it ends.
+    /// Whether `server` may get a copy of the request, while the copies in `open` still wait for their responses.
     pub fn allows<'a>(
         &'a self,
         server: ServerEndpoint,
         open: impl Iterator<Item = &'a DispatchedRequest>,
         health: &ServerProber,
     ) -> bool {
+        // A server that has lost a copy is suspected until a probe finds it healthy again, and for good if the request
+        // is costly.
         let lost = self.lost.iter().filter(|(copy, at)| self.risk.is_costly || !copy.confirmed.is_after(*at));
+        // So is a slow or silent server with an open copy, because one that runs out of memory is silent before it
+        // ends.
         let silent =
             open.filter(|copy| health.status(copy.server) >= ServerProbeStatus::Slow && !self.has_survived(copy));
         let suspects =
             std::collections::BTreeSet::from_iter(lost.map(|(copy, _)| copy).chain(silent).map(|it| it.server));
+        // A costly request may put one server at risk, and any other request two.
         suspects.contains(&server) || suspects.len() < if self.risk.is_costly { 1 } else { 2 }
     }
 }

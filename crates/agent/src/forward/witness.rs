@@ -64,10 +64,12 @@ impl WitnessedHistory {
         self.testimony.cluster
     }
 
-    /// The memory of an agent that an operator takes back to a cluster. It keeps the highest fence, which that cluster must
-    /// then pass. If the cluster has been refused for this alone, its clock forbids that, and the operator has insisted.
+    /// What an agent remembers after an operator has taken it back to `cluster`. Only the highest fence stays, above
+    /// which that cluster must raise its own.
     pub fn taken_back_to(self, cluster: Uuid) -> WitnessedHistory {
         let TimelinePoint { entry, revision, .. } = self.testimony.point;
+        // Entry 0 means that the point is only a fence. If even that was refused, the cluster's clock forbids so high a
+        // fence, and the operator has insisted, so the fence goes too.
         let point = TimelinePoint {
             revision: if self.is_refused && entry == 0 { 0 } else { revision },
             ..TimelinePoint::default()
@@ -75,8 +77,10 @@ impl WitnessedHistory {
         WitnessedHistory { testimony: ClusterHistoryPoint { cluster, point }, is_refused: false }
     }
 
-    /// Takes the testimony of a server that has confirmed this one. Responses can overtake each other.
+    /// Takes the point of a server that has confirmed this agent's point. Within one cluster only a later point counts,
+    /// because responses can overtake each other.
     fn advance(&mut self, new: ClusterHistoryPoint) {
+        // A history that an operator has accepted later wins, even with fewer entries.
         let order = |point: TimelinePoint| (point.accepted, point.entry);
         if new.cluster != self.testimony.cluster || order(new.point) > order(self.testimony.point) {
             self.testimony = new;
@@ -85,7 +89,8 @@ impl WitnessedHistory {
     }
 }
 
-/// The default stores nothing. A server has such a one for each other datacenter.
+/// Remembers how far a cluster has come, and whether its servers have refused that point. The default stores nothing on
+/// disk: a server has one such witness for each other datacenter.
 #[derive(Default)]
 pub struct RollbackWitness {
     memory: watch::Sender<WitnessedHistory>,
@@ -146,12 +151,14 @@ impl RollbackWitness {
         while changes.changed().await.is_ok() {
             let was_refused = changes.borrow_and_update().is_refused;
             if let Err(error) = self.store(world).await {
+                // So the loop tries again after its pause.
                 changes.mark_changed();
                 if !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!(%error, "cannot store how far the cluster has come");
                 }
             }
-            // `quorate operator unfollow` needs to know of a refusal.
+            // Pause between two writes. A changed verdict ends the pause, because `quorate operator unfollow` reads a
+            // refusal from the file.
             let mut verdicts = self.memory.subscribe();
             world.timeout(WITNESS_PAUSE, verdicts.wait_for(|now| now.is_refused != was_refused)).await;
         }

@@ -17,7 +17,7 @@ enum ClaimValue<'a> {
     Absent,
 }
 
-/// By its name, or by a JSON pointer.
+/// Finds a claim by its name, or by a JSON pointer. `top` is the top-level claim that it is in.
 fn look_up<'a>(document: &'a Value, name: &str) -> ClaimValue<'a> {
     let (top, claim) = match name.strip_prefix('/') {
         Some(path) => {
@@ -26,7 +26,8 @@ fn look_up<'a>(document: &'a Value, name: &str) -> ClaimValue<'a> {
         }
         None => (name.to_owned(), document.get(name)),
     };
-    // Aggregated and distributed claims (Core, 5.6.2), and the short form of Entra ID.
+    // A claim is withheld if `_claim_names` lists it (OpenID Connect Core, 5.6.2). Entra ID also sends just `hasgroups`
+    // in place of the groups.
     let has_groups = document["hasgroups"] == true || document["hasgroups"] == "true";
     let claim = claim.filter(|value| !value.is_null());
     if document["_claim_names"].get(&top).is_some() || (top == "groups" && has_groups && claim.is_none()) {

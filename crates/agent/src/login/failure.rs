@@ -29,7 +29,7 @@ impl LoginError {
     pub fn record(self, world: &World, sender: &str, method: &str) -> String {
         let cause = match self.message.split_once(": ") {
             _ if self.detail.is_empty() => self.message.clone(),
-            // The cure of such a message is to read the log.
+            // The part after the colon tells the client to read the log, so in the log the detail replaces it.
             Some((what, _)) => format!("{what}: {}", self.detail),
             None => format!("{}: {}", self.message, self.detail),
         };

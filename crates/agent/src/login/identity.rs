@@ -15,8 +15,8 @@ const NAMES: [&str; 4] = ["preferred_username", "email", "username", "name"];
 /// Claims that differ between two JWTs of one bearer.
 const VOLATILE: [&str; 8] = ["iat", "nbf", "exp", "jti", "nonce", "auth_time", "sid", "aud"];
 
-/// Only the issuer and the subject decide who it is, so two auth methods of one issuer agree. Users can often choose their
-/// other claims, so a name never appears without the subject.
+/// The identity in the claims of a JWT. Only the issuer and the subject decide who it is, so two auth methods of one
+/// issuer agree. Users can often choose their other claims, so a name never appears without the subject.
 pub fn of_claims(claims: &Value) -> TokenPrincipal {
     let text = |claim: &str| match &claims[claim] {
         Value::String(text) if !text.is_empty() => Some(text.clone()),
@@ -24,6 +24,7 @@ pub fn of_claims(claims: &Value) -> TokenPrincipal {
         _ => None,
     };
     let name = NAMES.into_iter().find_map(text).map(|name| printable(&name));
+    // Without a subject, the identity is a hash of all claims that stay the same between logins.
     let Some(subject) = text("sub") else {
         let all = claims.as_object().into_iter().flatten();
         let stable = all.filter(|(claim, _)| !VOLATILE.contains(&claim.as_str()));

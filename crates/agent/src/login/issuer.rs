@@ -35,7 +35,7 @@ pub struct JwtIssuer {
     cache: watch::Sender<IssuerKeyCache>,
 }
 
-/// A fetch has the time at which it began.
+/// Each `Instant` here is the time at which a fetch began.
 #[derive(Default)]
 struct IssuerKeyCache {
     keys: Option<(Instant, Arc<JwtKeySet>)>,
@@ -93,6 +93,7 @@ impl JwtIssuer {
                     world.timeout((began + JWKS_WAIT).since(requested_at), self.fetched_since(world, began)).await;
                 }
             }
+            // There are no keys, or they are too old to use.
             _ => {
                 // The running fetch may have begun before this login. If it fails, the login gets one of its own.
                 let began = self.start(world);
@@ -139,12 +140,13 @@ impl JwtIssuer {
                 return ok;
             }
             self.start(world);
-            // `self` has the sender.
+            // This cannot fail, because `self` has the sender.
             let _ = cache.changed().await;
         }
     }
 
-    /// Starts a fetch, unless one is running. Returns when it begins.
+    /// Starts a fetch, unless one is running. Returns the time at which the fetch begins, at least `JWKS_PAUSE` after
+    /// the last one.
     fn start(self: &Arc<Self>, world: &World) -> Instant {
         let (mut begins, mut is_new) = (world.clock.now(), false);
         self.cache.send_if_modified(|cache| {

@@ -147,6 +147,8 @@ impl JwtVerifier {
         let claims = match &self.keys {
             JwtKeySource::Configured(keys) => keys.verify(jwt, &header)?,
             JwtKeySource::Fetched(issuer) => {
+                // The issuer may have a new key. So try the cached keys, then those of a running fetch, and at last
+                // keys that were fetched after this login began.
                 let cached = issuer.keys(world, began).await?;
                 let mut verified = cached.verify(jwt, &header);
                 if verified.is_err()
@@ -174,6 +176,7 @@ impl JwtVerifier {
         })
     }
 
+    /// Checks that `now`, in seconds since 1970, is within the life of a JWT, give or take the allowed clock skew.
     fn check_times_at(&self, claims: &Value, now: f64) -> Result<(), String> {
         // Zero means the default, and less means none.
         let leeway = |setting: GoDuration, default| match setting.to_std() {
@@ -185,6 +188,8 @@ impl JwtVerifier {
             value => value.as_f64().map(Some).ok_or_else(|| format!("the claim {name} is no time")),
         };
         let (config, issued, not_before) = (&self.config, time("iat")?, time("nbf")?);
+        // The life begins with the later of `iat` and `nbf`, and ends with `exp`. A missing end is a leeway after the
+        // beginning. A missing beginning is a leeway before the end, except with OIDC discovery, which then has none.
         let latest = issued.into_iter().chain(not_before).reduce(f64::max);
         let end = time("exp")?.or(latest.map(|start| start + leeway(config.expiration_leeway, CLAIM_LEEWAY)));
         let end = end.ok_or("the JWT has none of the claims exp, nbf and iat, so it would never end")?;

@@ -59,13 +59,15 @@ impl JwtKeySet {
     /// The claims of a JWT that one of the keys has signed. Only the signature is checked.
     pub fn verify(&self, jwt: &str, header: &Header) -> Result<Value, String> {
         let (id, algorithm) = (header.kid.as_ref().filter(|id| !id.is_empty()), header.alg);
-        // A signature of RSA is as long as its key, and each character has six bits.
+        // A signature of RSA is as long as its key. Each character of base64 has six bits, and only whole bytes count.
         let signature_bits = jwt.rsplit('.').next().unwrap_or_default().len() * 6 / 8 * 8;
         let rsa_bits = (algorithm.family() == AlgorithmFamily::Rsa).then_some(signature_bits);
         let advised = RSA_BITS_ADVISED;
         if let Some(bits) = rsa_bits.filter(|bits| *bits < limits::RSA_BITS_MIN) {
             return Err(format!("{NO_KEY}: it is of a key of {bits} bits, and its issuer needs one of {advised}"));
         }
+        // A key is ruled out by its id only if the JWT names another one. `others` are declared for another algorithm,
+        // and serve only for the error.
         let named = self.keys.iter().filter(|key| key.id.is_none() || id.is_none() || key.id.as_ref() == id);
         let (fitting, others): (Vec<&JwtPublicKey>, Vec<&JwtPublicKey>) = named
             .filter(|key| key.public.family() == algorithm.family())

@@ -88,7 +88,7 @@ impl KubernetesVerifier {
         secrets: &[&str],
     ) -> Result<Value, LoginError> {
         self.remote.json(world, url, body.map(|body| body.to_string()), secrets).await.map_err(|error| {
-            // The response to an empty token.
+            // 400 is the response to an empty token, and so the client's fault.
             let is_outage = error.status != Some(StatusCode::BAD_REQUEST);
             LoginError {
                 is_outage,

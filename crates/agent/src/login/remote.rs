@@ -120,7 +120,8 @@ fn accepted(
     Err(IdentityProviderError { status: Some(status), code: code.into(), text })
 }
 
-/// Providers quote the credentials that they refuse. Name the client's own last: they could be a part of another secret.
+/// Replaces the secrets in a provider's words, because providers quote the credentials that they refuse. List those
+/// that the client has chosen last: one could be a part of another secret, which would then no longer be found.
 pub fn redacted(words: &str, secrets: &[&str]) -> String {
     let secrets = secrets.iter().filter(|secret| !secret.is_empty());
     secrets.fold(words.to_owned(), |words, secret| words.replace(*secret, "***"))

@@ -69,6 +69,7 @@ impl FollowBackoff {
             self.0.reset();
         }
         if attempt.exceeded.is_none() && attempt.fetched <= limits::REPLICA_PART as u64 {
+            // The attempt was cheap: it has lost at most one part, and has not exceeded the quota.
             return limits::REPLICA_RETRY;
         }
         self.0.advance()
@@ -88,10 +89,12 @@ fn capacity(state: &State, dataset: &ReplicatedDataset) -> Option<u64> {
 }
 
 impl DatasetReplica {
-    /// Runs until it is dropped.
+    /// Follows the source, and subscribes again after each failure. Runs until it is dropped.
     pub(super) async fn follow(&self) -> Infallible {
         let (store, mut backoff) = (&self.node.store, FollowBackoff::new());
-        // A revision that is too large stays in the source's history, also after its keys are deleted.
+        // Whether the next attempt goes on from the stored position. After a batch above the quota, attempts ask for a
+        // complete copy until one advances: the large revision stays in the source's history, also after its keys are
+        // deleted.
         let mut resumes = true;
         loop {
             let mut attempt = FollowProgress::default();
@@ -102,7 +105,7 @@ impl DatasetReplica {
             self.monitor.fail(self, &error);
             self.monitor.set_obstacle(attempt.exceeded.map(|_| error.to_string()));
             let end = store.world().clock.now() + backoff.pause_after(&attempt);
-            // Another quota ends the pause.
+            // After a batch above the quota, a change of the quota ends the pause early.
             while store.world().clock.now() < end
                 && attempt.exceeded.is_none_or(|quota| store.read_local(State::storage_quota) == Some(quota))
             {
@@ -215,7 +218,8 @@ impl DatasetReplica {
         Ok(StoredCopy { cursor, protections })
     }
 
-    /// A digest replaces a secret only if the operator wants digests, and the source has the secret.
+    /// Keeps the secrets of tokens that this datacenter has, where the source sends only their digests. A digest
+    /// replaces a secret only if the operator wants digests, and the source still has all secrets.
     fn keep_secrets(&self, offer: &SourceOffer, updates: &mut [ReplicaUpdate]) {
         let is_only_copy = offer.description.lacks_secrets;
         if self.dataset == ReplicatedDataset::Acl && (!self.source.hashed || is_only_copy) {
@@ -242,12 +246,15 @@ impl DatasetReplica {
         compared.map_err(|lost| Error::Retry(lost.to_string()))
     }
 
+    /// Writes a batch to the log, which moves the copy from the cursor `after` to `position`. All parts but the last
+    /// are only staged, and the last one applies them together, so that readers never see half a batch.
     async fn apply(&self, after: ReplicaCursor, position: ReplicaPosition, updates: Vec<ReplicaUpdate>) -> Result<()> {
         let mut staged = None;
         for (updates, last) in parts(updates.into_iter(), self.part_size) {
             let change = if last {
                 ReplicaChange::Apply { after, position, staged, updates }
             } else {
+                // Each part names its batch by a random id, and says how many parts came before it.
                 let before = staged
                     .unwrap_or_else(|| StagedReplicaBatch { batch: self.node.store.world().entropy.uuid(), parts: 0 });
                 staged = Some(StagedReplicaBatch { parts: before.parts + 1, ..before });

@@ -22,7 +22,8 @@ pub(super) struct SourceOffer {
 /// A datacenter, and the id of its cluster.
 pub(super) type LocalCluster<'a> = (&'a str, Uuid);
 
-/// The lineage of a dataset: that of a copy that has it, or else this datacenter alone.
+/// The lineage of a dataset, which lists the datacenters that have owned it, the present owner last. It is the stored
+/// one of this copy or of an enclosing prefix, or else this datacenter alone.
 pub(super) fn of(
     state: &State,
     dataset: &ReplicatedDataset,
@@ -40,6 +41,7 @@ pub(super) fn successor(
     (datacenter, cluster): LocalCluster<'_>,
 ) -> Option<DatasetAncestor> {
     let (owner, local_id) = (state.replicas().lineage(dataset)?.0.last()?, state.first_cluster().unwrap_or(cluster));
+    // The id is derived from the former owner and this cluster's first id, so a rebuild arrives at the same one.
     let id = XxHash3_128::oneshot(&[owner.id.into_bytes(), local_id.into_bytes()].concat());
     Some(DatasetAncestor { datacenter: datacenter.into(), id: Uuid::from_u128(id) })
 }
@@ -57,6 +59,7 @@ impl SourceOffer {
     /// Whether the source has continued these data: it has them from a backup, a recovery or a copy.
     fn descends_from(&self, source: &ReplicaSource, DatasetLineage(ancestors): &DatasetLineage) -> bool {
         let mut theirs = self.description.lineage.0.iter().cloned().chain([self.cluster(source)]);
+        // The last owner of the data here must be the source itself, or one of its ancestors.
         ancestors.last().is_some_and(|ancestors| {
             theirs.any(|it| it.datacenter == ancestors.datacenter && is_same_data(it.id, ancestors.id))
         })
@@ -75,6 +78,7 @@ impl SourceOffer {
     ) -> Result<()> {
         let (row, name) = (state.replicas().get(dataset), &source.datacenter);
         let position = row.filter(|row| row.source.datacenter == *name).and_then(|row| row.cursor.position);
+        // The source's data are a copy of this datacenter's own (`local.0` is its name), so the direction is wrong.
         if self.description.lineage.0.last().is_some_and(|owner| owner.datacenter == local.0) && state.has_own(dataset)
         {
             return Err(Error::Operator(format!(
@@ -87,6 +91,8 @@ impl SourceOffer {
             && self.origin.is_some()
             && self.origin == state.acl_origin()
             && owner(state, dataset) != Some(local.0);
+        // Nothing is lost if the source is the cluster that was copied or a recovery of it, if its data descend from
+        // those here, or if there are none here.
         if position.is_some_and(|stored| continues(self.position.cluster, stored.cluster))
             || self.descends_from(source, &of(state, dataset, local))
             || has_same_tokens
@@ -94,6 +100,7 @@ impl SourceOffer {
         {
             return Ok(());
         }
+        // Without a `row`, the dataset is no replica yet. Without a `position`, it has none in this source.
         let reason = match (row, position) {
             (None, _) if owner(state, dataset) == Some(local.0) => {
                 return Err(Error::Operator(format!(
@@ -121,7 +128,8 @@ impl SourceOffer {
     }
 }
 
-/// A recovery changes the id of a cluster, and a backup from before it has the earlier one.
+/// Whether two cluster ids stand for the same data. Either can be the later one: a recovery changes the id of a
+/// cluster, and a backup from before it has the earlier one.
 fn is_same_data(one: Uuid, other: Uuid) -> bool {
     continues(one, other) || continues(other, one)
 }

@@ -113,11 +113,13 @@ pub(super) fn parts(
     let (mut updates, mut done, size) = (updates.peekable(), false, size.min(limits::REPLICA_PART));
     std::iter::from_fn(move || {
         let (mut part, mut bytes) = (Vec::new(), 0);
+        // A part takes at least one update, however large.
         while let Some(update) = updates.next_if(|update| part.is_empty() || bytes + update.size() <= size) {
             bytes += update.size();
             part.push(update);
         }
         let last = updates.peek().is_none();
+        // The iterator ends one call after the last part, so even no updates give one empty part.
         (!std::mem::replace(&mut done, last)).then_some((part, last))
     })
 }

@@ -2,7 +2,8 @@
 //!
 //! The leader subscribes at a server of the source (`source.rs`), and writes what it gets to the log (`follow.rs`). The
 //! state has the position, so a new leader goes on from there. Every server finds out for itself how old its copy is
-//! (`monitor.rs`). `lineage.rs` decides whether a source may replace what is here. This file starts and stops all that, as the configuration and the state say.
+//! (`monitor.rs`). `lineage.rs` decides whether a source may replace what is here. This file starts and stops all that,
+//! as the configuration and the state say.
 //!
 //! Start with [`WanReplication::start`].
 
@@ -96,6 +97,7 @@ impl WanReplication {
     ) -> WanReplication {
         let world = store.world().clone();
         let node = Arc::new(ReplicationContext { store, wan, tokens, config: config.replication.clone() });
+        // Pair each configured dataset with its source. `None` as the source says that it must not be a replica.
         let of_keys = node.config.prefixes.iter().map(|(prefix, source)| {
             let source = source.clone().map(|datacenter| replica::ReplicaSource { datacenter, hashed: false });
             (ReplicatedDataset::Prefix(prefix.as_str().into()), source)
@@ -158,6 +160,7 @@ impl ReplicationContext {
     async fn promote(&self, dataset: &ReplicatedDataset) {
         let local = self.local_cluster();
         let change = self.store.read_local(|state| {
+            // Data can belong to another datacenter without being a running replica, as after a restore of a copy.
             let is_foreign = lineage::owner(state, dataset).is_some_and(|owner| owner != local.0);
             let change =
                 || lineage::successor(state, dataset, local).map_or(ReplicaChange::Stop, ReplicaChange::Promote);
@@ -248,10 +251,12 @@ impl DatasetReplica {
         Ok(())
     }
 
-    /// Makes the data read-only, if nothing speaks against it. The monitor reports what does.
+    /// Begins the replica, which makes the data here read-only, if nothing speaks against it. The monitor reports what
+    /// does.
     async fn begin(&self) -> Result<()> {
+        // Whether the replica may begin although this datacenter has data in the dataset.
         let overwrite = match (self.monitor.health().response, &self.dataset) {
-            // A promotion or a restore may have changed the data since.
+            // Check the offer again, because a promotion or a restore may have changed the data here since.
             (LastSourceResponse::Accepted(offer), _) => self.accept(offer).map(|_| true)?,
             // A backup has brought back a copy. Whether the source may replace it is decided when that responds.
             _ if self
@@ -261,7 +266,7 @@ impl DatasetReplica {
             {
                 true
             }
-            // A datacenter works with its own until the primary one can give it others.
+            // A datacenter keeps its own tokens and config entries until the primary one can give it others.
             (_, ReplicatedDataset::Acl | ReplicatedDataset::Config) => return Ok(()),
             (_, ReplicatedDataset::Prefix(_)) => self.node.config.overwrite,
         };
@@ -323,14 +328,17 @@ impl RunningReplica {
 }
 
 impl ReplicaSupervisor {
+    /// Again and again, starts, stops and promotes replicas until they match the configuration and the state.
     async fn run(mut self) {
         loop {
             let (store, mut wanted) = (self.node.store.clone(), self.configured.clone());
-            // Only a leader can promote the tokens. Without confirmations until then, the down policy would apply.
+            // Only a leader can promote the tokens. Until it has, a follower keeps their replica running, because
+            // without its confirmations the down policy would apply.
             if wanted.get(&ReplicatedDataset::Acl) == Some(&None) && !store.metrics().raft.leads {
                 wanted.remove(&ReplicatedDataset::Acl);
             }
-            // A replica that this server's configuration does not name goes on. The others may have a newer one.
+            // A stored replica that this server's configuration does not name goes on, because the other servers may
+            // have a newer configuration.
             store.read_local(|state| {
                 // Without access control, the copy of the tokens ends with the replication token.
                 let has_token = !self.node.tokens.get(AgentTokenPurpose::Replication).is_empty();
@@ -341,6 +349,7 @@ impl ReplicaSupervisor {
                     wanted.entry(row.dataset.clone()).or_insert_with(|| Some(row.source.clone()));
                 }
             });
+            // Stop the replicas that are no longer wanted, or that have another source now.
             self.running.retain(|dataset, running| {
                 wanted.get(dataset).and_then(Option::as_ref) == Some(&running.replica.source)
             });

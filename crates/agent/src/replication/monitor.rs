@@ -131,6 +131,7 @@ impl PrimaryDatacenter for StalenessMonitor {
         matches!(self.health.borrow().response, LastSourceResponse::Refused)
     }
 
+    /// Requests a confirmation, and waits for the outcome of one that began after this call.
     fn catch_up(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async {
             let (now, mut health) = (self.world.clock.now(), self.health.subscribe());
@@ -153,7 +154,7 @@ impl DatasetReplica {
         format!("{} of {}", self.dataset, self.source.datacenter)
     }
 
-    /// Runs until it is dropped.
+    /// Confirms every `REPLICA_CHECK`, or sooner on request, that the copy is up to date. Runs until it is dropped.
     pub(super) async fn confirm_forever(&self) -> Infallible {
         let StalenessMonitor { world, wanted, health, .. } = &*self.monitor;
         loop {
@@ -172,14 +173,17 @@ impl DatasetReplica {
                 health.requested_at = Some(requested_at);
                 health.has_compared |= matches!(health.response, LastSourceResponse::Accepted(_));
             });
-            // Requests with wrong tokens share the requests, so they cannot flood the link.
+            // Each request with an unknown token asks for a confirmation. This pause makes them share one, so that they
+            // cannot flood the link.
             world.sleep(REPLICA_POLL).await;
             world.timeout((requested_at + limits::REPLICA_CHECK).since(world.clock.now()), wanted.notified()).await;
         }
     }
 
+    /// Asks the source for its newest change, and waits until this server's copy has it.
     async fn confirm(&self) -> Result<()> {
         let store = &self.node.store;
+        // The outer error means that the source was not reached. The inner one is a refusal, there or here.
         let offer = self.source_position().await.map(|offer| self.accept(offer?));
         let response = match &offer {
             Ok(Ok(offer)) => LastSourceResponse::Accepted(offer.clone()),

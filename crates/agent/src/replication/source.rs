@@ -35,9 +35,10 @@ pub struct ReplicationSource {
     pub identity: rpc::RpcIdentity,
 }
 
+/// Two functions: one selects a table of the state, and one lists the updates since an older version of that table.
 type ReplicatedTable<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<ReplicaUpdate>);
 
-/// The protections that a replica must have in a state.
+/// The protections that a replica must have in a state: which prefixes are secret, and which keys were erased.
 fn protections_for(subscription: &SubscribeRequest, state: &State) -> BTreeSet<ReplicatedKeyProtection> {
     match &subscription.dataset {
         ReplicatedDataset::Prefix(prefix) if subscription.extended => state.rules().exported_protections(prefix),
@@ -52,13 +53,15 @@ struct SentProtections {
 }
 
 impl SentProtections {
+    /// Whether the replica's protections are still those of `state`. They are compared only if the rules have changed.
     fn is_current(&mut self, subscription: &SubscribeRequest, state: &State) -> bool {
         let rules = state.rules().digest();
         std::mem::replace(&mut self.rules, rules) == rules || self.protections == protections_for(subscription, state)
     }
 
-    /// One batch from a revision to a state with other protections. Protections have no history, and must neither follow
-    /// the keys that they hide, nor precede the write that has replaced an erased value.
+    /// One batch with all changes of keys after the revision `since`, and with the change of the protections to
+    /// `newer`. They go together because protections have no history: one must neither arrive after the keys that it
+    /// hides, nor before the write that has replaced an erased value.
     fn catch_up(
         &self,
         newer: &BTreeSet<ReplicatedKeyProtection>,
@@ -149,6 +152,7 @@ impl ReplicationSource {
         self.authorize(subscription, &state).map(|()| state)
     }
 
+    /// Checks that this datacenter can be the source of the dataset, and that the subscriber may read all of it.
     fn authorize(
         &self,
         SubscribeRequest { dataset, hashed, token, .. }: &SubscribeRequest,
@@ -168,7 +172,8 @@ impl ReplicationSource {
         if *dataset == ReplicatedDataset::Config && state.replicas().get(dataset).is_some() {
             return Err(Error::Retry(format!("{name} has no config entries of its own")));
         }
-        // The subscriber has proven that it is a server, and a revocation ends its connection. A token would outlive that.
+        // Datacenters that have joined by token need no replication token. The subscriber has proven that it is a
+        // server, and a revocation ends its connection, whereas a token would outlive that.
         if EnrollmentView::of(state).is_federated() {
             return Ok(());
         }
@@ -208,6 +213,8 @@ impl ReplicationSource {
             let Some(state) = response.value else { continue };
             self.authorize(subscription, &state)?;
             let position = self.at(response.index)?;
+            // `sent` is the table as the replica has it. In the first round the replica gets a complete copy, unless it
+            // is already at this position. Later it gets the differences, if the index has moved.
             match &sent {
                 Some(_) if response.index == index => {}
                 Some(older) => self.send_batch(subscription, stream, updates(&state, older), position, false).await?,
@@ -221,6 +228,7 @@ impl ReplicationSource {
     /// Follows the event stream, and begins with a copy whenever the history does not reach back far enough.
     async fn send_keys(&self, subscription: &SubscribeRequest, prefix: &Key, stream: &StreamSender) -> Result<()> {
         let local_cluster = self.at(0)?.cluster;
+        // The revision up to which the replica has all changes. `None` if it needs a complete copy.
         let mut sent =
             subscription.position.filter(|position| position.cluster == local_cluster).map(|position| position.index);
         let mut protected = None::<SentProtections>;
@@ -228,10 +236,14 @@ impl ReplicationSource {
             let state = self.newest(subscription).await?;
             let (floor, revision) = (state.kv().history().floor(), state.revision().max(1));
             let protections = protections_for(subscription, &state);
+            // In the first round, only a digest of the replica's protections is known. If that differs, copy
+            // everything.
             if protected.is_none() && ReplicatedKeyProtection::digest(protections.iter()) != subscription.protections {
                 sent = None;
             }
             probe!(sent.is_some_and(|sent| sent < floor), "a replica is behind the history of its source");
+            // Bring the replica to a revision from which events can follow. If the history covers its position, it
+            // needs a batch only for changed protections. Otherwise it gets a complete copy.
             let since = match sent.filter(|sent| (floor..=revision).contains(sent)) {
                 Some(since)
                     if let Some(old) = &protected
@@ -276,8 +288,10 @@ impl ReplicationSource {
                     changes.iter().map(|change| ReplicaUpdate::of_key(&change.key, change.after.as_deref())).collect()
                 }
                 Some(KeyStreamEvent::Gone { .. } | KeyStreamEvent::Restored { .. }) => return Ok(sent),
-                // It keeps the replica within the history while other keys change.
+                // An empty batch moves the replica's position, which keeps it within the history while other keys
+                // change.
                 Some(KeyStreamEvent::Bookmark(_)) => Vec::new(),
+                // No event is ready. Wait for one, until the next check of the leader is due.
                 None if world.clock.now().since(checked) < limits::REPLICA_CHECK => {
                     world.timeout(limits::REPLICA_CHECK, events.changed()).await;
                     continue;
@@ -286,6 +300,7 @@ impl ReplicationSource {
                     // A server without a leader ends the stream, so that the replica turns to another one.
                     let newest = self.newest(subscription).await?.kv().prefix_index(prefix.as_bytes());
                     checked = world.clock.now();
+                    // The replica confirms its copy against the prefix's index, so an empty batch must bring it there.
                     if newest <= sent {
                         continue;
                     }
@@ -324,7 +339,8 @@ impl ReplicationSource {
         complete: bool,
     ) -> Result<()> {
         let (world, hashed) = (self.store.world(), subscription.hashed);
-        // A replica deletes a token when its life is over. So a clock shortens that only for one that has no other way.
+        // A replica deletes a token when its life is over. So this server's clock shortens that life only for an old
+        // replica, which does not end tokens by its own clock. With 0, nothing is shortened.
         let now = if subscription.describe { 0 } else { self.store.raft().time().0 };
         let extended = subscription.extended;
         let readable = updates.into_iter().filter(move |update: &ReplicaUpdate| extended || !update.is_identity());

@@ -63,6 +63,7 @@ impl AuditLogger {
         self.incomplete.clone().try_acquire_owned().ok()
     }
 
+    /// Queues the line of a record, after a line with the number of those that were dropped before it.
     pub fn note(&self, record: &AuditRecord) {
         let missing = self.missing.swap(0, Ordering::Relaxed);
         let mut lines = Vec::new();
@@ -72,6 +73,7 @@ impl AuditLogger {
         if serde_json::to_writer(&mut lines, record).is_ok() {
             lines.push(b'\n');
         }
+        // The queue is full, so this line is dropped too, and the earlier count is still unreported.
         if !self.file.append(lines) {
             self.missing.fetch_add(missing + 1, Ordering::Relaxed);
         }

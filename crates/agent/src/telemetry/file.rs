@@ -106,6 +106,7 @@ impl LogFileWriter {
     async fn run(self, mut open: OpenLogFile, mut queue: mpsc::Receiver<LogFileJob>) {
         let problems = self.world.problems();
         while let Some(first) = queue.recv().await {
+            // Combine the queued jobs into one write of bounded size.
             let (mut lines, mut waiting, mut next) = (Vec::new(), Vec::new(), Some(first));
             while let Some(job) = next {
                 match job {
@@ -120,6 +121,7 @@ impl LogFileWriter {
             if written.is_err() {
                 self.world.sleep(limits::FULL_DISK_RETRY).await;
             }
+            // Dropping the senders ends the waits of `flush`.
             drop(waiting);
         }
     }
@@ -144,6 +146,7 @@ impl LogFileWriter {
         rotated
     }
 
+    /// Renames the file, opens a new one, and removes the oldest files beyond the number to keep.
     async fn rotate(&self) -> io::Result<OpenLogFile> {
         let (disk, path, now) = (&self.world.disk, &self.settings.path, self.world.clock.wall());
         let text = |part: Option<&std::ffi::OsStr>| part.unwrap_or_default().to_string_lossy().into_owned();
@@ -156,6 +159,8 @@ impl LogFileWriter {
             stamp.is_some_and(|stamp| self.kind == LogFileKind::Audit || stamp.parse::<u64>().is_ok())
         };
         let mut old = Vec::from_iter(disk.list(self.dir()).await?.into_iter().filter(is_rotated));
+        // `now` is in milliseconds. If a name is taken, `attempt` moves its time on by one millisecond for the audit
+        // log, and by one nanosecond for the other.
         let name = |attempt: u64| match self.kind {
             LogFileKind::Audit => {
                 format!("{prefix}{}", timestamp(crate::world::WallTime(now.0 + attempt)).replace(':', "-"))

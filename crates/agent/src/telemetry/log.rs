@@ -113,6 +113,7 @@ pub(super) struct LogFormatter {
 
 /// A leaky bucket of lines.
 struct RepeatLimiter {
+    /// When the bucket is empty again. Each written line moves it on by `LIBRARY_LOG_PAUSE`.
     empty_at: Instant,
     /// The lines that were omitted since the last written one.
     left_out: u64,
@@ -178,7 +179,8 @@ impl LogFormatter {
         Ok(())
     }
 
-    /// The number of omitted messages of this kind before this one. `None` if this one must be omitted, too.
+    /// Decides whether a line is written. Returns how many lines of its place and sender were omitted since the last
+    /// written one, or `None` if it must be omitted, too.
     fn left_out(&self, meta: &'static Metadata<'static>, sender: Option<&str>) -> Option<u64> {
         let (sender, burst) = match (meta.target().starts_with(CRATE_PREFIX), sender) {
             // Whoever turns on debug lines wants all of them.
@@ -190,7 +192,8 @@ impl LogFormatter {
         let now = self.clock.now();
         let mut repeated = self.repeated.locked();
         let mut key = (meta.name(), sender.to_owned());
-        // The next line reports the counts of the senders that are forgotten.
+        // A full table forgets the idle senders of this place, and the next line reports their counts. If it is still
+        // full, the new sender shares the entry with the empty name.
         let mut inherited = 0;
         if repeated.len() >= LOG_SENDERS && !repeated.contains_key(&key) {
             repeated.retain(|(location, _), repeats| {
@@ -204,6 +207,7 @@ impl LogFormatter {
         }
         let repeats = repeated.entry(key).or_insert(RepeatLimiter { empty_at: now, left_out: 0 });
         repeats.left_out += inherited;
+        // The bucket holds `burst` lines, and one leaks out in each pause. Omit the line if it does not fit.
         if repeats.empty_at.since(now) > LIBRARY_LOG_PAUSE * (burst - 1) {
             repeats.left_out += 1;
             return None;
@@ -272,7 +276,8 @@ impl Visit for LogFields {
 
 /// `2006-01-02T15:04:05.000Z`.
 pub fn timestamp(time: WallTime) -> String {
-    // The calendar of `time` ends with the year 9999, and a token can expire later. Dates repeat after 400 years.
+    // The calendar of the crate `time` ends with the year 9999, and a token can expire later. Dates repeat after 400
+    // years, which are 146,097 days, here in milliseconds.
     const CYCLE: u64 = 146_097 * 86_400_000;
     let moment = OffsetDateTime::UNIX_EPOCH + std::time::Duration::from_millis(time.0 % CYCLE);
     let year = u64::from(moment.year().unsigned_abs()) + time.0 / CYCLE * 400;

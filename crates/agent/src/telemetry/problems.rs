@@ -22,6 +22,7 @@ pub fn metric(problems: &Problems) -> MetricFamily {
 /// Compares this node's clock with the time of the cluster, which was read at most `age` ago.
 pub fn check_clock(world: &World, cluster: WallTime, age: Duration) {
     let local_time = world.clock.wall();
+    // The difference in milliseconds, rounded to whole seconds.
     let offset = Duration::from_secs(local_time.0.abs_diff(cluster.0).saturating_add(500) / 1000);
     let direction = if local_time > cluster { "ahead of" } else { "behind" };
     let is_wrong = offset >= limits::CLOCK_WARNING + age;

@@ -12,10 +12,12 @@ impl Wan {
     }
 }
 
-/// `nearest` has all other datacenters, the nearest first.
+/// The datacenters to ask: the `nearest_n` nearest, and then those that the query names, each once. `nearest` has all
+/// other datacenters, the nearest first.
 fn order(failover: &Failover, mut nearest: Vec<String>) -> Vec<String> {
     let targets = failover.targets.iter().flatten().filter(|target| target.peer.is_empty());
     let named = failover.datacenters.iter().flatten().chain(targets.map(|target| &target.datacenter));
+    // `nearest` keeps its first `nearest_n` names, and becomes the result.
     let mut others = nearest.split_off(usize::try_from(failover.nearest_n).unwrap_or(0).min(nearest.len()));
     for name in named {
         let position = others.iter().position(|other| other.eq_ignore_ascii_case(name));

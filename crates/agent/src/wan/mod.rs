@@ -119,6 +119,7 @@ impl Wan {
         opened.map_err(|lost| Error::Retry(lost.to_string()))?
     }
 
+    /// Opens the port on the calling thread, and starts the pool. The lock of `setup` lets only one caller do that.
     async fn open_locally(&self) -> Result<Gossip> {
         let setup = self.0.setup.lock().await;
         let off = || Error::Operator("This server does not join other datacenters (ports.serf_wan is -1)".into());
@@ -134,6 +135,7 @@ impl Wan {
         let pool = match start(settings.listen.port()).await {
             Ok(pool) => pool,
             Err(error) => {
+                // The configured port cannot be used, so let the system choose a free one.
                 let pool = start(0).await?;
                 let address = pool.address();
                 tracing::warn!(%error, %address, "other datacenters must use another port: set a free one in ports.serf_wan");
@@ -232,6 +234,7 @@ async fn maintain(wan: WeakWan) {
     let mut tried: BTreeMap<Uuid, Instant> = BTreeMap::new();
     while let Some((wan, pool)) = wan.upgrade().and_then(|wan| wan.pool().map(|pool| (wan, pool))) {
         let (store, members) = (&wan.0.store, pool.members());
+        // `status` also creates the missing links. Those to datacenters that have gone are dropped.
         let (world, names) = (store.world().clone(), wan.status());
         if let Some(open) = &mut *wan.state() {
             open.links.retain(|name, _| names.iter().any(|link| link.datacenter == *name));
@@ -239,6 +242,8 @@ async fn maintain(wan: WeakWan) {
         let now = world.clock.now();
         tried.retain(|_, at| now.since(*at) < WAN_FLOOD_PAUSE);
         let mut missing = store.servers(true).await.unwrap_or_default();
+        // Keep the servers that are not alive in the pool, and were not tried within `WAN_FLOOD_PAUSE`. Only a new
+        // entry of `tried` has the time `now`.
         missing.retain(|server| {
             let is_there = members.iter().any(|member| member.id == server.id && member.life == MemberStatus::Alive);
             !is_there && *tried.entry(server.id).or_insert(now) == now
@@ -249,6 +254,7 @@ async fn maintain(wan: WeakWan) {
         {
             tracing::debug!(%error, "a server of this datacenter does not join the WAN pool");
         }
+        // This task must not keep the pool alive while it sleeps.
         drop((wan, pool));
         world.sleep(WAN_UPKEEP).await;
     }

@@ -78,6 +78,7 @@ pub async fn fail_over(
     options: &ReadOptions,
     result: &mut Execution,
 ) {
+    // A local token must not leave this datacenter, so the anonymous token takes its place.
     let exported = |secret: &str| if wan.is_local_token(store.access(), secret) { "" } else { secret }.to_owned();
     query.token = exported(&query.token);
     let request = ExecuteQueryRequest {

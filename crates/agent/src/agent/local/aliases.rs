@@ -17,7 +17,8 @@ pub(super) enum AffectedAliases {
     Target(String),
 }
 
-/// The aliases of services take the status of the node's checks, but not their output.
+/// The aliases to update after a change of `check`. A new status of a check of the node concerns all, because the
+/// aliases of services take that status too. They do not take its output.
 pub(super) fn reach(check: &Check, changes_status: bool) -> AffectedAliases {
     match changes_status && status::counts_for_services(check) {
         true => AffectedAliases::All,
@@ -56,6 +57,7 @@ impl LocalState {
         }
     }
 
+    /// Gives a local alias the worst status of the checks that it follows, and an output that its token may see.
     fn update_alias(&mut self, id: &str, now: Instant) {
         let Some(alias) = self.checks.get(id).filter(|own| own.work.follows_on(&self.node)) else { return };
         let CheckMethod::Follow { service, .. } = &alias.work else { return };
@@ -72,7 +74,7 @@ impl LocalState {
         if let Some(status) = of_node.iter().map(|check| check.status).max().filter(|worst| *worst > result.status) {
             (result.status, result.output) = (status, "A check of the node is failing.".into());
         }
-        // Two checks can quote each other.
+        // Two aliases can quote each other, which would make their outputs grow without end.
         result.output.truncate(result.output.floor_char_boundary(self.rules.output));
         self.stand(id, result.status, result.output, now);
     }

@@ -19,6 +19,7 @@ impl LocalState {
     ) -> Result<()> {
         let (services_first, checks_next): (Vec<_>, Vec<_>) =
             stored.into_iter().partition(|persisted| matches!(persisted, PersistedDefinition::Service(_)));
+        // The stored checks whose service is missing so far. The configuration may define it.
         let mut waiting = Vec::new();
         for persisted in services_first.into_iter().chain(checks_next) {
             match &persisted {
@@ -34,7 +35,8 @@ impl LocalState {
         self.unpersisted.clear();
         self.reload(self.rules, services, checks, now)?;
         for persisted in waiting {
-            // It is stored again, or removed with its service.
+            // The check is stored again if it loads now, and otherwise removed from the disk. A check of the
+            // configuration with the same id wins.
             self.mark_unpersisted(persisted.item());
             if !matches!(&persisted, PersistedDefinition::Check(check) if self.check(&own_id(check)).is_some()) {
                 self.restore(persisted, now);
@@ -77,6 +79,7 @@ impl LocalState {
         for id in Vec::from_iter(changed.map(|(id, _)| id.clone())) {
             self.changes += 1;
             if let Some(check) = self.checks.get_mut(&id) {
+                // The new run number discards a pending result, and a critical check counts as critical only from now.
                 (check.run, check.critical) = (self.changes, check.critical.map(|_| now));
             }
             self.plan(&id, Some(now));

@@ -17,7 +17,7 @@ impl LocalState {
     }
 
     /// The changed definitions of programs. Each comes with its new definition, or `None` if it was removed, and with
-    /// the number of the change for [`LocalState::kept`].
+    /// the number of the change for `mark_persisted`.
     pub fn unpersisted(&self) -> Vec<(RegistrationId, Option<PersistedDefinition>, u64)> {
         self.unpersisted.iter().map(|(item, change)| (item.clone(), self.definition_of(item), *change)).collect()
     }

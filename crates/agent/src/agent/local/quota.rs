@@ -49,7 +49,8 @@ impl LocalState {
         self.quota.max = usize::try_from(bytes).ok();
     }
 
-    /// With the longest output, because a report is never refused. Neither is maintenance, so it counts as nothing.
+    /// The memory that a check is charged. It includes the longest possible output, because a report is never refused.
+    /// Maintenance is never refused either, so its check is free.
     pub(super) fn check_size(&self, check: &LocalCheck) -> usize {
         if check.work == CheckMethod::Nothing {
             return 0;
@@ -65,6 +66,7 @@ impl LocalState {
             let text = format!("an agent has at most {} services and checks", limits::AGENT_ITEMS);
             return Err(RegistrationError::Denied(text));
         }
+        // Only the growth over the items that these replace counts, so an unchanged registration always fits.
         let old: usize = sizes.iter().map(|(item, _)| self.quota.size(item)).sum();
         let growth = sizes.iter().map(|(_, size)| size).sum::<usize>().saturating_sub(old);
         let is_limited = growth > 0 && matches!(origin, DefinitionOrigin::New(DefinitionSource::Program));

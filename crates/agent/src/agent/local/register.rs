@@ -220,7 +220,9 @@ impl LocalState {
         }
     }
 
-    /// What a program registers is limited. The operator's files and earlier registrations must always load.
+    /// Refuses a program's registration if the copies of the service's tags, one in each check, would be too large.
+    /// `keeps_old` says that the service's present checks stay. The operator's files and earlier registrations must
+    /// always load.
     fn limit_copies<'a>(
         &self,
         origin: DefinitionOrigin,

@@ -69,6 +69,7 @@ impl LocalState {
     /// Notes that the catalog has taken an item.
     pub(in crate::agent) fn synced(&mut self, item: &RegistrationId) {
         self.verify_later(item);
+        // What was kept for this sync can go, unless the item has changed again in the meantime.
         if !self.is_unsent(item) {
             self.removed.remove(item);
             if let RegistrationId::Service(id) = item {
@@ -78,8 +79,8 @@ impl LocalState {
         }
     }
 
-    /// Whether an alias check may repeat the output of a service on this node. It names the service by an id, which can
-    /// pass to a service that its token was never checked for.
+    /// Whether an alias check may repeat the output of the service `id` on this node. The alias names that service by
+    /// its id, which can pass to a service whose name the alias's token was never checked for.
     pub(super) fn may_quote(&self, alias: &LocalCheck, id: &str) -> bool {
         let checked = |name: &str| name == id || name == alias.check.service_name;
         alias.source == DefinitionSource::Configuration

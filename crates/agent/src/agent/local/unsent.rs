@@ -77,6 +77,7 @@ impl LocalState {
     /// service would pass for a moment.
     pub(in crate::agent) fn unsent_failures(&mut self, now: Instant, max: usize) -> Vec<RegistrationId> {
         let mut due = self.unsent.order.iter().take_while(|(when, _)| *when <= now).take(max);
+        // `next` is when the first service among the next `max` items became due.
         let Some((next, _)) = due.find(|(_, item)| matches!(item, RegistrationId::Service(_))) else {
             return Vec::new();
         };
@@ -124,6 +125,7 @@ impl LocalState {
             let service = if let RegistrationId::Service(id) = &item { Some(id.clone()) } else { None };
             taken.push(item);
             let checks = service.map(|service| self.ids_under(&service)).unwrap_or_default();
+            // The unsent checks of a service go with it, even if they are not due yet.
             taken.extend(checks.into_iter().map(RegistrationId::Check).filter(|check| self.unsent.remove(check)));
         }
         debug_assert_eq!(self.unsent.times.len(), self.unsent.order.len(), "a taken item is still unsent");

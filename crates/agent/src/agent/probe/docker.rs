@@ -53,6 +53,7 @@ async fn run(
     let container = utf8_percent_encode(container, NON_ALPHANUMERIC);
     let wanted = json!({ "AttachStdout": true, "AttachStderr": true, "Cmd": words });
     let call = async |method, path: String, body| call(world, method, &path, body, timeout, json_of).await;
+    // Three calls: create the command, run it and read its output, and then ask for its exit code.
     let made = call(Method::POST, format!("/containers/{container}/exec"), wanted).await?;
     let id = made["Id"].as_str().ok_or_else(|| io::Error::other("the daemon gave the command no id"))?;
     let id = utf8_percent_encode(id, NON_ALPHANUMERIC);
@@ -86,6 +87,7 @@ async fn call<T>(
         }
         Err(refusal(response).await)
     };
+    // hyper moves bytes only while the connection is polled. The exchange notices by itself when that ends.
     let drive = async {
         let _ = connection.await;
         std::future::pending::<Infallible>().await
@@ -131,6 +133,7 @@ async fn json_of(mut body: Incoming) -> io::Result<Value> {
 /// Reads both outputs from one stream. Each piece begins with eight bytes: the number of the output, three zeros, the
 /// length.
 async fn printed(mut body: Incoming, said: &mut OutputTail) -> io::Result<()> {
+    // `head` collects those eight bytes. `left` counts what the current piece still lacks, and is 0 between pieces.
     let (mut head, mut left) = (Vec::with_capacity(8), 0);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(io::Error::other)?;

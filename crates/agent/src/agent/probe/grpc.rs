@@ -24,7 +24,7 @@ const MAX_MESSAGE_BYTES: usize = 1024;
 const HEAD: usize = 5;
 /// The status "serving". Others are unknown (0), not serving (2) and unknown service (3).
 const SERVING: u64 = 1;
-/// Servers report this case in two ways.
+/// The text for an unknown service, which servers report as the gRPC status 5 or as the health status 3.
 const UNKNOWN: &str = "it does not know this service";
 
 /// Asks whether a service is serving. An empty name means the whole server.
@@ -59,6 +59,7 @@ pub async fn run_probe(
 fn request_body(service: &str) -> Bytes {
     let mut field = Vec::new();
     if !service.is_empty() {
+        // The tag of field 1 with wire type 2 (bytes), and then the length as a varint.
         field.push(0x0a);
         let mut length = service.len();
         while length >= 0x80 {
@@ -128,6 +129,8 @@ fn status(mut message: &[u8]) -> Option<u64> {
     let mut status = 0;
     while message.has_remaining() {
         let tag = number(&mut message)?;
+        // The low three bits are the wire type: 0 a varint, 1 eight bytes, 2 a length and its bytes, 5 four bytes. The
+        // other bits are the number of the field.
         let skipped = match tag & 7 {
             0 => {
                 let value = number(&mut message)?;

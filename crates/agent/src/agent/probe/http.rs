@@ -346,6 +346,7 @@ impl OutgoingRequest {
 
     /// Changes the request as a redirect requests. Returns false if the response is not a redirect or has no location.
     fn follow(&mut self, response: &Response<Incoming>) -> io::Result<bool> {
+        // Whether the next request keeps its method and its body.
         let again = match response.status().as_u16() {
             301..=303 => false,
             307 | 308 => true,
@@ -377,6 +378,7 @@ impl OutgoingRequest {
 /// # Errors
 /// It is no number up to 65535. The library would take that for none.
 pub fn port(url: &Uri) -> io::Result<u16> {
+    // Skip the user and an IPv6 address, whose colons do not begin the port.
     let host = url.authority().and_then(|authority| authority.as_str().rsplit(['@', ']']).next());
     match host.and_then(|host| host.split_once(':')).map(|(_, port)| port) {
         None | Some("") => Ok(if url.scheme_str() == Some("https") { 443 } else { 80 }),
@@ -405,6 +407,7 @@ fn escaped(url: &str) -> String {
 fn resolve(from: &Uri, location: &str) -> Option<Uri> {
     // Brackets belong only around an IPv6 address, but people write them in queries.
     let strict = |url: &str| {
+        // Where the path or the query begins, after the host.
         let path = url.find("//").map_or(0, |at| url[at + 2..].find(['/', '?']).map_or(url.len(), |end| at + 2 + end));
         format!("{}{}", &url[..path], url[path..].replace('[', "%5B").replace(']', "%5D"))
     };

@@ -76,6 +76,8 @@ impl HttpProxy {
     }
 }
 
+/// Whether a host is reached without a proxy: it is this machine, or `no_proxy` has its network, its name or a domain
+/// above it.
 fn is_direct(host: &str, port: u16, no_proxy: &str) -> bool {
     let host = host.trim_matches(['[', ']']).to_ascii_lowercase();
     let ip = host.parse::<IpAddr>().ok();

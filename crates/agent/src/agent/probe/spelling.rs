@@ -49,6 +49,7 @@ impl HeaderCaseStream {
 }
 
 impl StatusLineProgress {
+    /// Takes the next byte of the response. Returns false for a further space between the version and the status.
     fn keeps(&mut self, byte: u8) -> bool {
         match (*self, byte) {
             (StatusLineProgress::Version, b' ') => *self = StatusLineProgress::Spaces,
@@ -60,6 +61,7 @@ impl StatusLineProgress {
     }
 }
 
+/// Gives the headers in the head of a request the spelling that they have in `names`.
 fn respell(message: &mut [u8], names: &[String]) {
     for line in message.split_mut(|byte| *byte == b'\n').skip(1).take_while(|line| **line != *b"\r") {
         let name = line.split_mut(|byte| *byte == b':').next().unwrap_or_default();

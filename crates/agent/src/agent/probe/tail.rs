@@ -24,6 +24,7 @@ impl OutputTail {
     pub fn push(&mut self, bytes: &[u8]) {
         self.total += bytes.len() as u64;
         let bytes = &bytes[bytes.len().saturating_sub(self.max_bytes)..];
+        // When the buffer is full, drop as many old bytes as leaves `max_bytes` with the new ones.
         if self.retained.len() + bytes.len() > 2 * self.max_bytes {
             let old = (self.retained.len() + bytes.len() - self.max_bytes).min(self.retained.len());
             self.retained.drain(..old);

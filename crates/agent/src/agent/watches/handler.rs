@@ -106,7 +106,7 @@ impl WatchHandler {
     }
 }
 
-/// The path of a webhook is often its secret.
+/// Hides the path and the query of `url` in `text`, because the path of a webhook is often its secret.
 fn without_path(text: &str, url: &str) -> String {
     let rest = url.split_once("://").and_then(|(_, rest)| rest.get(rest.find(['/', '?'])?..));
     rest.filter(|rest| rest.len() > 1).map_or(text.into(), |rest| text.replace(rest, "/…"))

@@ -82,6 +82,7 @@ impl AgentWatches {
         let mut running = self.running.locked();
         let mut before = std::mem::take(&mut *running);
         let mut new = Vec::new();
+        // Keep the unchanged watches. Those that remain in `before` end when it is dropped.
         for watch in watches {
             match before.iter().position(|old| old.definition == watch.definition) {
                 Some(same) => {
@@ -92,7 +93,8 @@ impl AgentWatches {
             }
         }
         for watch in new {
-            // The handler of the watch that this one replaces could finish last, with an older result.
+            // A new watch first waits for the end of the old ones with the same subject. Otherwise an old handler could
+            // finish last, with an older result.
             let replaced = before.iter().filter(|old| subject(&old.definition) == subject(&watch.definition));
             let replaced = Vec::from_iter(replaced.map(|old| old.ended.clone()));
             let (definition, reloads, (alive, ended)) =
@@ -100,6 +102,7 @@ impl AgentWatches {
             let following = watch.follow(self.world.clone(), agent.clone(), reloads.subscribe());
             self.world.spawn(async move {
                 for mut old in replaced {
+                    // Nothing is ever sent: this returns when the old task drops its `alive`.
                     let _ = old.changed().await;
                 }
                 following.await;
@@ -140,6 +143,7 @@ impl ConfiguredWatch {
         let mut query = WatchPoller::new(&http, &self.request, options);
         let mut undelivered: Option<WatchResult> = None;
         loop {
+            // A reload passes a result to the handler again if that has failed on it. A closed channel ends the watch.
             let next = tokio::select! {
                 biased;
                 reloaded = reloads.changed() => match (reloaded, undelivered.take()) {

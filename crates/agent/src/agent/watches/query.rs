@@ -70,7 +70,8 @@ impl<'a> WatchPoller<'a> {
                     self.failures += 1;
                     let refused = matches!(error, Error::Request(_) | Error::TooLarge(_));
                     let hopeless = refused && self.seen.last.is_none();
-                    // A datacenter without a path is refused with 500, and is back when its servers are.
+                    // Only a refusal that will last makes the pauses longer. That of a datacenter without a path has
+                    // the status 500, and ends when its servers are back.
                     let lasts = refused && error.http_status().is_none_or(|status| status < 500);
                     self.refusals = if lasts { self.refusals + 1 } else { 0 };
                     return Err(WatchFailure { error, pause: pause(self.refusals), hopeless });

@@ -37,7 +37,8 @@ struct StoredInPlaceState {
 }
 
 impl InPlaceStage {
-    /// `credentials` is the content of that file.
+    /// The stage of the host with this data directory. `credentials` is the content of its file of credentials, if it
+    /// has one. That file has no CA until the host has enrolled.
     pub async fn of(world: &World, dir: &Path, credentials: Option<&[u8]>, has_token: bool) -> InPlaceStage {
         match credentials.map(serde_json::from_slice) {
             Some(Ok(StoredInPlaceState { in_place: true, ca: None })) if !has_token => InPlaceStage::Abandoned,
@@ -52,7 +53,8 @@ impl InPlaceStage {
     }
 }
 
-/// A managed host that has lost its credentials still has its certificate. An unreadable directory proves nothing.
+/// Whether the directory is of a host that has been in a cluster without a join token. A managed host that has lost its
+/// credentials still has its certificate, so it does not count. An unreadable directory proves nothing.
 async fn is_unmanaged_member(world: &World, dir: &Path) -> bool {
     let has_certificate = small::read(world, &dir.join(Managed::CERTIFICATE)).await.is_ok_and(|it| it.is_some());
     let is_readable = world.disk.list(dir).await.is_ok_and(|names| !names.iter().any(|it| it == Managed::CREDENTIALS));

@@ -78,7 +78,7 @@ impl InitFile {
         })
     }
 
-    /// That of a host that has not joined yet.
+    /// The init file of a host that has not joined yet.
     pub fn of(settings: &Managed) -> Option<&InitFile> {
         settings.init_file.as_ref()
     }
@@ -93,6 +93,7 @@ impl InitFile {
     pub fn window(&self) -> Range<u64> {
         let millis = |time: Duration| time.as_millis() as u64;
         let end = self.prepared.saturating_add(millis(limits::INIT_FILE_WINDOW)).min(self.expires);
+        // The window opens before the file was made, because the server's clock can be behind.
         self.prepared.saturating_sub(millis(limits::INIT_FILE_WINDOW))..end
     }
 

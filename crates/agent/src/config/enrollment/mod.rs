@@ -254,9 +254,10 @@ async fn secret_file<T: FromStr<Err = &'static str>>(
     }
 }
 
-/// The fingerprint is zero before `init` has created the CA.
+/// What the host has joined as, or else what it will join as. The fingerprint is zero before `init` has created the CA.
 fn identity(read: &SettingReader, managed: &Managed, joined: Option<StoredIdentity>) -> Result<HostIdentity> {
     let token = managed.join_token.as_ref();
+    // The role that the join token or `init` asks for. `None` if neither is set.
     let server = token.map(|token| token.server).or(managed.init.then_some(true));
     let Some(StoredIdentity { identity: joined, .. }) = joined else {
         let text = |key| read.text(key).filter(|text| !text.is_empty());
@@ -305,6 +306,7 @@ fn required(dir: &Path, identity: &HostIdentity) -> ImpliedSettings {
     ]
 }
 
+/// Refuses the keys that a managed host cannot have. `bootstraps` says that this start creates the cluster.
 fn check_unsupported(read: &SettingReader, identity: &HostIdentity, bootstraps: bool) -> Result<()> {
     let is_set = |key| read.value(key).is_some_and(|value| value != "" && *value != json!([]));
     let is_off = |key| read.value(key).is_some_and(|port| port == -1);
@@ -329,6 +331,7 @@ fn check_unsupported(read: &SettingReader, identity: &HostIdentity, bootstraps: 
 fn defaults(read: &SettingReader, dir: &Path, server: bool) -> Result<ImpliedSettings> {
     let localhost = IpAddr::from(Ipv4Addr::LOCALHOST);
     let clients = read.addrs("client_addr")?;
+    // Listeners with TLS may face the network. Those without it (`plain`) stay on loopback.
     let encrypted = match address::bind_addr(read)? {
         _ if !clients.is_empty() => clients.clone(),
         None => vec![Ipv4Addr::UNSPECIFIED.into()],

@@ -78,7 +78,8 @@ impl OidcVerifier {
         Ok(format!("{endpoint}{}{}", if endpoint.contains('?') { '&' } else { '?' }, form(&parameters)))
     }
 
-    /// Also returns the `Meta` of the first request.
+    /// Finishes a login: checks its `state`, redeems the code, and verifies the ID token. Also returns the `Meta` of
+    /// the first request.
     pub async fn exchange(
         &self,
         world: &World,
@@ -87,7 +88,7 @@ impl OidcVerifier {
         let key = self.key(&request.client_nonce)?;
         let flow = key.decode(&request.state).filter(|flow| world.clock.wall().0 < flow.expires);
         let flow = flow.ok_or("the State has expired, or is for another AuthMethod or ClientNonce: log in again")?;
-        // Without a client secret, the caller knows the key.
+        // Check the URI again: without a client secret, the caller knows the key, and can sign any state.
         self.config.check_redirect(&flow.redirect_uri)?;
         let provider = self.id_tokens.provider(world).await?;
         let tokens = self.redeem(world, &provider, &request.code, &key, &flow).await?;
@@ -119,6 +120,7 @@ impl OidcVerifier {
         Ok(OidcFlowKey::new(&self.method, &self.config.client_secret, client_nonce))
     }
 
+    /// Exchanges the code for tokens at the provider's token endpoint, and returns that response.
     async fn redeem(
         &self,
         world: &World,
@@ -134,6 +136,7 @@ impl OidcVerifier {
         let (url, verifier) = (provider.endpoint("token_endpoint")?, key.code_verifier(flow));
         let (escaped_secret, escaped_code) = (escaped(client_secret).to_string(), escaped(code).to_string());
         let credentials = STANDARD.encode(format!("{}:{escaped_secret}", escaped(client_id)));
+        // Every form of a secret that the provider could quote in an error, which must not reach the log.
         let secrets: [&str; 6] = [&credentials, &escaped_secret, client_secret, &verifier, &escaped_code, code];
         let mut parameters = vec![
             ("grant_type", "authorization_code".into()),
@@ -164,7 +167,7 @@ impl OidcVerifier {
                 break;
             }
         }
-        // Anybody can send a wrong code.
+        // Anybody can send a wrong code, so that does not count as an outage of the method.
         let is_wrong_code = errors.iter().any(|error| error.code == "invalid_grant")
             || errors.iter().all(|error| error.code == "invalid_request");
         let mut causes = Vec::from_iter(errors.iter().map(ToString::to_string));
@@ -174,8 +177,8 @@ impl OidcVerifier {
         Err(LoginError { is_outage: !is_wrong_code, ..error })
     }
 
-    /// Its claims, after what OpenID Connect Core, 2 and 3.1.3.7, demand beyond a valid JWT of the issuer. The caller checks
-    /// the nonce.
+    /// The claims of the ID token in `tokens`. Beyond a valid JWT of the issuer, it checks what OpenID Connect Core, 2
+    /// and 3.1.3.7, demand. The caller checks the nonce.
     async fn id_token(&self, world: &World, tokens: &Value) -> Result<Value, LoginError> {
         let jwt = tokens["id_token"].as_str().ok_or("the provider has sent no ID token")?;
         let claims = self.id_tokens.claims(world, jwt).await?;

@@ -38,7 +38,8 @@ impl OidcVerifier {
         Ok(claims)
     }
 
-    /// Unlike an ID token, it needs no times, and older providers leave out `iss` and `aud` (Core, 5.3.2).
+    /// Verifies user info that comes as a JWT. Unlike an ID token, it needs no times, and older providers leave out
+    /// `iss` and `aud` (Core, 5.3.2).
     async fn signed_user_info(&self, world: &World, text: &str, id_token: &Value) -> Result<Value, LoginError> {
         if text.starts_with("ey") && text.matches('.').count() == DOTS_OF_JWE {
             return Err("the user info is encrypted: turn that off for this client at the provider".into());

@@ -51,6 +51,7 @@ impl StatsdSink {
         for ConsulMetric { name, reading, .. } in all {
             let host = if matches!(reading, ConsulMetricValue::Gauge(_)) { &*self.host } else { "" };
             let full = prefixed(settings, &format!("{host}{name}")).replace([':', '|', ' ', '\n'], "_");
+            // statsd takes the increase since the last message, and not the total.
             let mut added = |count: u64| count.saturating_sub(self.sent.insert(name, count).unwrap_or(0));
             let values = match reading {
                 ConsulMetricValue::Gauge(number) => vec![format!("{number}|g")],
@@ -58,7 +59,8 @@ impl StatsdSink {
                 ConsulMetricValue::Timer(times) => {
                     let added = added(times.total.times);
                     let recent = &times.recent[times.recent.len().saturating_sub(added as usize)..];
-                    // The receiver scales its count by the share that it gets.
+                    // Only the last times are kept. If some are missing, the sample rate lets the receiver scale its
+                    // count.
                     let rate = if (recent.len() as u64) < added {
                         format!("|@{}", recent.len() as f64 / added as f64)
                     } else {
