@@ -145,12 +145,14 @@ async fn show_entry(call: &ServerCall, kind: &str, name: &str) -> HandlerResult 
 async fn set(call: ServerCall, body: Body) -> HandlerResult {
     let entry = ConfigEntry::read(read::<Value>(&call, body).await?)?;
     entry.validate()?;
-    write(&call, ConfigChange::Set { entry: (&entry).into(), cas: call.query.index("cas")? }).await.map(reply::done)
+    write(&call, ConfigChange::Set { entry: (&entry).into(), cas: call.query.precondition("cas")? })
+        .await
+        .map(reply::done)
 }
 
 /// `DELETE /v1/config/:kind/:name`
 async fn delete(call: ServerCall) -> HandlerResult {
-    let ((kind, name), cas) = (target(&call)?, call.query.index("cas")?);
+    let ((kind, name), cas) = (target(&call)?, call.query.precondition("cas")?);
     if name.is_empty() {
         return Err(HttpError::bad_request("Must provide both a kind and name to delete"));
     }
