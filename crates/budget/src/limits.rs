@@ -20,7 +20,7 @@ pub const RPC_CONNECTIONS: usize = 8_192;
 
 // --- Resource budgets ------------------------------------------------------------------------------------------------
 
-/// The budgets in this section, [`MAX_WAITS`] and [`WATCH_BYTES`] are given for a node with this much memory. They
+/// The budgets in this section, [`MAX_WAITS`] and `WATCH_BYTES` are given for a node with this much memory. They
 /// scale with `limits.memory`.
 pub const REFERENCE_MEMORY: u64 = 4096 * MIB as u64;
 /// User-facing: Smallest `limits.memory`. A node with less memory gets the budgets of this size.

@@ -183,7 +183,7 @@ pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// A log entry with a lock's largest value at the quota fits.
 pub(crate) const SPARED_ENTRY: usize = LOCK_VALUE_ABOVE_QUOTA + KIB;
-/// A node reads its use of memory before this many bytes per second could take it to [`DROP_CACHES_PERCENT`], and at an
+/// A node reads its use of memory before this many bytes per second could take it to `DROP_CACHES_PERCENT`, and at an
 /// interval within the given range.
 pub const FASTEST_GROWTH: u64 = 2048 * MIB as u64;
 pub const BACKSTOP_POLL: std::ops::RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_secs(1);

@@ -68,7 +68,7 @@ impl Logs {
     /// Creates a reader that gets all further lines of a level and more severe ones.
     ///
     /// # Errors
-    /// [`Error::Busy`](crate::error::Error::Busy) if there are already [`limits::LOG_READERS`].
+    /// [`Error::Busy`](crate::error::Error::Busy) if there are already `LOG_READERS`.
     pub fn read(&self, level: Level, json: bool) -> Result<Reader> {
         self.readers.read(level, json)
     }

@@ -242,7 +242,7 @@ impl AppendRequest {
 #[serde(rename = "Answered")]
 pub(super) struct AppendResponse {
     pub appended: AppendOutcome,
-    /// The follower's clock. See [`LeaderProgress::last_response`].
+    /// The follower's clock. See [`LeaderProgress::follower_clock`].
     #[serde(default)]
     pub clock: u64,
     /// Whether the news of a commit may wait for the next entries. See `piggyback.rs`.

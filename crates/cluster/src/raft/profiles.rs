@@ -88,7 +88,7 @@ impl Raft {
         ServerProfile { time: self.inner.world.clock.wall().0, settings }
     }
 
-    /// See [`ClusterIdStore::displace`](super::ClusterIdStore::displace).
+    /// See `ClusterIdStore::displace`.
     pub fn is_displacing(&self) -> bool {
         self.inner.links.cluster.is_displacing()
     }

@@ -522,7 +522,7 @@ impl Wal {
         self.handle.latency.recent()
     }
 
-    /// The time of the slowest recent write. Zero if that is below [`limits::BUSY_SYNC`].
+    /// The time of the slowest recent write. Zero if that is below `BUSY_SYNC`.
     pub fn peak_latency(&self) -> Duration {
         self.handle.latency.peak()
     }
