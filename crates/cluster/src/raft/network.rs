@@ -34,7 +34,7 @@ use super::integrity::data_loss::DataLossCheck;
 use super::links::PeerConnections;
 use super::message::{self, AppendRequest, AppendResponse, TransferRequest, TransferResponse, call};
 use super::piggyback::{AppendRequestBatcher, AppendStreamRace, is_small};
-use super::spare::{FollowerHeartbeats, PendingMessageGuard};
+use super::spare::{FollowerHeartbeats, UnacknowledgedMessage};
 use super::types::{LogId, RaftNodeInfo, TypeConfig};
 use super::{campaign, snapshot};
 use crate::limits;
@@ -350,7 +350,7 @@ struct InFlightAppend {
     prev: Option<LogId>,
     /// Its last entry, or `prev` if it has none.
     last: Option<LogId>,
-    sent: PendingMessageGuard,
+    sent: UnacknowledgedMessage,
 }
 
 /// Sends requests on a stream and returns their responses, in order, until one side ends the stream.
@@ -375,7 +375,7 @@ async fn pipeline(
             let (prev, last) = range(&request);
             let progress = contact.leader_progress(follower_clock.load(Ordering::Relaxed), request.leader_commit);
             let body = message::encode(&AppendRequest::of(request, progress).map_err(fault)?).map_err(fault)?;
-            let sent = PendingMessageGuard { at: world.clock.now(), was_held };
+            let sent = UnacknowledgedMessage { at: world.clock.now(), was_held };
             if in_flight.send(InFlightAppend { prev, last, sent }).await.is_err() {
                 return Ok(());
             }

@@ -33,7 +33,7 @@ use quorate_base::probe;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use super::spare::{PendingMessageGuard, SpareFollower};
+use super::spare::{SpareFollower, UnacknowledgedMessage};
 use super::types::{LogId, RaftEntry, TypeConfig};
 use crate::limits;
 use crate::limits::KIB;
@@ -109,7 +109,7 @@ pub(super) struct AppendStreamRace {
 
 impl AppendStreamRace {
     /// The follower has stored a message whose entries end with `last`.
-    pub(super) fn note_response(&self, sent: PendingMessageGuard, last: Option<LogId>, now: Instant) {
+    pub(super) fn note_response(&self, sent: UnacknowledgedMessage, last: Option<LogId>, now: Instant) {
         // The follower was needed if these entries were not committed yet.
         self.spare.note_response(sent, *self.committed.locked() < last, now);
     }

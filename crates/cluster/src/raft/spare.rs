@@ -24,7 +24,7 @@ pub(super) struct SpareFollower(Mutex<Option<Duration>>);
 
 /// A message that is not acknowledged yet.
 #[derive(Clone, Copy)]
-pub(super) struct PendingMessageGuard {
+pub(super) struct UnacknowledgedMessage {
     pub(super) at: Instant,
     /// Whether it has waited, so that its follower had no chance to be first.
     pub(super) was_held: bool,
@@ -43,7 +43,7 @@ impl SpareFollower {
     }
 
     /// The follower has responded. It `was_needed` if the leader still lacked a majority for that message.
-    pub(super) fn note_response(&self, sent: PendingMessageGuard, was_needed: bool, now: Instant) {
+    pub(super) fn note_response(&self, sent: UnacknowledgedMessage, was_needed: bool, now: Instant) {
         let mut latency = self.0.locked();
         // A follower becomes a spare only by losing with a message that was sent at once. A spare stays one until it is
         // needed.
@@ -100,7 +100,7 @@ impl FollowerHeartbeats {
     ) -> Result<T, E> {
         let round = rounds.current();
         let was_held = self.hold(world, rounds).await;
-        let sent = PendingMessageGuard { at: world.clock.now(), was_held };
+        let sent = UnacknowledgedMessage { at: world.clock.now(), was_held };
         self.last.store(sent.at.0, Relaxed);
         let response = call.await?;
         // If the round is still open, it has needed this follower. If it is over and another follower's heartbeat has
@@ -155,7 +155,7 @@ mod tests {
     fn a_follower_becomes_a_spare_only_by_losing_a_fair_race() {
         let spare = SpareFollower::default();
         let response = |was_held, was_needed| {
-            spare.note_response(PendingMessageGuard { at: Instant(0), was_held }, was_needed, Instant(0) + 4 * MILLI);
+            spare.note_response(UnacknowledgedMessage { at: Instant(0), was_held }, was_needed, Instant(0) + 4 * MILLI);
             spare.hedge()
         };
         let hedge = Some(5 * MILLI + limits::HEDGE_MARGIN);

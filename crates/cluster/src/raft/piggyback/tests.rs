@@ -48,7 +48,7 @@ fn with_spare(test: impl FnOnce(Leader, &mut AppendRequestBatcher<BoxStream<Requ
         assert_eq!(sent(requests.next()), Some([last - 1, last, last]));
     }
     let now = leader.clock.now();
-    race.note_response(PendingMessageGuard { at: now, was_held: false }, Some(log_id((1, 2))), now);
+    race.note_response(UnacknowledgedMessage { at: now, was_held: false }, Some(log_id((1, 2))), now);
     test(leader, &mut requests);
 }
 
