@@ -60,8 +60,8 @@ impl SourceOffer {
     fn descends_from(&self, source: &ReplicaSource, DatasetLineage(ancestors): &DatasetLineage) -> bool {
         let mut theirs = self.description.lineage.0.iter().cloned().chain([self.cluster(source)]);
         // The last owner of the data here must be the source itself, or one of its ancestors.
-        ancestors.last().is_some_and(|ancestors| {
-            theirs.any(|it| it.datacenter == ancestors.datacenter && is_same_data(it.id, ancestors.id))
+        ancestors.last().is_some_and(|last_owner| {
+            theirs.any(|it| it.datacenter == last_owner.datacenter && is_same_data(it.id, last_owner.id))
         })
     }
 

@@ -136,14 +136,14 @@ impl PrimaryDatacenter for StalenessMonitor {
         Box::pin(async {
             let (now, mut health) = (self.world.clock.now(), self.health.subscribe());
             self.wanted.notify_one();
-            let pending = async {
+            let outcome = async {
                 tokio::select! {
                     biased;
                     _ = health.wait_for(|health| health.requested_at >= Some(now)) => {}
                     () = self.cancelled.notified() => {}
                 }
             };
-            self.world.timeout(limits::REPLICA_CATCH_UP, pending).await;
+            self.world.timeout(limits::REPLICA_CATCH_UP, outcome).await;
         })
     }
 }

@@ -152,9 +152,9 @@ fn sidecar_of(
         return Err(format!("its Kind is always {PROXY:?}: leave it out"));
     }
     (sidecar.id, sidecar.kind) = (id, PROXY.into());
-    fn inherit<T: Default + PartialEq + Clone>(sidecar: &mut T, default: &T) {
-        if *sidecar == T::default() {
-            sidecar.clone_from(default);
+    fn inherit<T: Default + PartialEq + Clone>(value: &mut T, default: &T) {
+        if *value == T::default() {
+            value.clone_from(default);
         }
     }
     inherit(&mut sidecar.name, &format!("{}{SUFFIX}", service.name));

@@ -63,7 +63,7 @@ mod tests {
     fn a_sidecar_keeps_its_port_and_ends_with_its_service() {
         let (mut local, now) =
             (LocalState::new("n".into(), CheckRules::default()).with_sidecar_ports(7..=8), Instant::default());
-        let ports = |local: &LocalState| Vec::from_iter(local.services().map(|existing| existing.service.port));
+        let ports = |local: &LocalState| Vec::from_iter(local.services().map(|entry| entry.service.port));
         for name in ["b", "a", "b"] {
             local.register_all(with_sidecar(name), false, now).unwrap();
         }

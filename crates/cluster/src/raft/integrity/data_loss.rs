@@ -79,8 +79,8 @@ impl ServerLogProgress {
         }
         let had = self.vote.vote();
         // Two votes in one term for different servers are neither equal nor ordered.
-        let persisted = vote.is_some_and(|vote| vote >= had);
-        (!persisted)
+        let remembers_vote = vote.is_some_and(|vote| vote >= had);
+        (!remembers_vote)
             .then(|| format!("it had voted for server {} in term {}", had.leader_id.voted_for, had.leader_id.term))
     }
 }
@@ -205,12 +205,12 @@ impl DataLossCheck {
         }
     }
 
-    /// Adds what another server knows. `is_request` is true if `members` is the response to a request of this server.
+    /// Adds what another server knows. `is_response` is true if `members` is the response to a request of this server.
     ///
     /// Anybody who reaches the server port can send such a message. So only a response from a member, at its address in
     /// the membership, can stop this server, or is passed on to others. A server without entries does not know the members,
     /// so it cannot ask them, and has at most a vote to lose.
-    fn take(&self, peer: Uuid, members: &[(Uuid, ServerLogProgress)], is_request: bool) -> Result<()> {
+    fn take(&self, peer: Uuid, members: &[(Uuid, ServerLogProgress)], is_response: bool) -> Result<()> {
         if members.len() > limits::MAX_SERVERS {
             return Err(Error::Request(format!("a server remembers {} others", members.len())));
         }
@@ -218,10 +218,10 @@ impl DataLossCheck {
         if let Some(what) = local.and_then(|(_, known)| self.lacks(known)) {
             probe!("a server hears that it has lost acknowledged data");
             let reason = format!("this server has forgotten what it had acknowledged to others: {what}");
-            let believed = is_request || self.wal.vote().is_none() || self.last().is_none();
+            let believed = is_response || self.wal.vote().is_none() || self.last().is_none();
             return Err(if believed { self.refuse(&reason) } else { Error::Retry(reason) });
         }
-        if is_request {
+        if is_response {
             let others = members.iter().filter(|(id, _)| *id != self.id() && self.links.is_member(id));
             let mut all = hold(&self.known);
             others.for_each(|(id, known)| all.entry(*id).or_insert(*known).advance(*known));

@@ -274,12 +274,12 @@ impl Raft {
             if !is_namesake(&other.member, member) {
                 continue;
             }
-            let responses = other.id == local.id || {
+            let responds = other.id == local.id || {
                 let to = (other.id, &other.member);
                 let response = self.inner.links.call::<call::Hello>(to, &local, limits::HELLO_TIMEOUT).await;
                 response.is_ok_and(|hello| hello.id == other.id && is_namesake(&hello.member, member))
             };
-            if responses {
+            if responds {
                 return Err(Error::Request(format!(
                     "{NAME_TAKEN}: {} ({}) at {}. Give the server at {} another node_name (-node), or stop the other \
                      one first if it is to be replaced",
