@@ -100,7 +100,7 @@ pub async fn run(cx: &mut CliContext, exec: ExecArgs) -> anyhow::Result<ExitCode
     let keeper = Keeper::start(&http, &options).await?;
     let call = Call { prefix: exec.prefix.clone(), session: keeper.session().to_string() };
     let (ended, world) = ((cx.ended)(), cx.world.clone());
-    let sending = async {
+    let executing = async {
         let held = PutOptions { when: When::Acquire(call.session.clone()), ..PutOptions::default() };
         if !http.kv_put(&call.job(), job.into(), &held).await? {
             bail!("the key {} is held by somebody else", call.job());
@@ -115,7 +115,7 @@ pub async fn run(cx: &mut CliContext, exec: ExecArgs) -> anyhow::Result<ExitCode
         ExecOutputReader { http: &http, call: &call, wait, verbose: exec.verbose, hosts, heard }.follow(cx).await
     };
     let outcome = tokio::select! {
-        outcome = sending => outcome,
+        outcome = executing => outcome,
         () = ended => Err(anyhow::anyhow!("Stopped; what still runs is killed")),
     };
     // When the session ends, its keys are deleted, and the agents kill what still runs.

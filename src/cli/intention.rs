@@ -133,9 +133,9 @@ pub async fn run(cx: &mut CliContext, intentions: IntentionCommand) -> anyhow::R
             cx.print_json(&Vec::from_iter(intentions.iter().map(sent)))?;
         }
         IntentionCommand::Check(check) => {
-            let requested =
+            let checking =
                 async { anyhow::Ok(check.http.client(cx).await?.is_allowed(&check.source, &check.destination).await?) };
-            return match requested.await {
+            return match checking.await {
                 Ok(allowed) => {
                     let (text, code) =
                         if allowed { ("Allowed", ExitCode::SUCCESS) } else { ("Denied", ExitCode::FAILURE) };

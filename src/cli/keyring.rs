@@ -54,9 +54,8 @@ pub async fn run(cx: &mut CliContext, keyring: KeyringArgs) -> anyhow::Result<Ex
         (&keyring.use_key, "use", Method::PUT, "Changing primary gossip encryption key..."),
         (&keyring.remove, "remove", Method::DELETE, "Removing gossip encryption key..."),
     ];
-    let requested =
-        lists.iter().filter(|list| **list).count() + changes.iter().filter(|(key, ..)| key.is_some()).count();
-    if requested != 1 {
+    let actions = lists.iter().filter(|list| **list).count() + changes.iter().filter(|(key, ..)| key.is_some()).count();
+    if actions != 1 {
         bail!("say one thing to do: -list, -list-primary, -install=KEY, -use=KEY or -remove=KEY");
     }
     if keyring.local_only && !lists.contains(&true) {

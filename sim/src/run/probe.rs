@@ -82,10 +82,10 @@ impl Workload for Echoes {
             client.pause(1, 20).await;
             let at = *hold(&self.at);
             let Some(at) = at else { continue };
-            let response = ask(&client.world, &*socket, at, client.rng.u64()).await;
-            crate::event!("echo", "{response}");
+            let echoes = ask(&client.world, &*socket, at, client.rng.u64()).await;
+            crate::event!("echo", "{echoes}");
             let (requests, responses) = &mut *hold(&self.counts);
-            (*requests, *responses) = (*requests + 1, *responses + u64::from(response > 0));
+            (*requests, *responses) = (*requests + 1, *responses + u64::from(echoes > 0));
         }
     }
 

@@ -269,15 +269,15 @@ impl GeneratedWorkload {
             if idle.contains(&trace::now()) {
                 own.idle_until(idle.end, addresses, &undisturbed_since).await;
             }
-            let response = own.step(addresses, &undisturbed_since).await;
-            if let Some(request) = &response {
+            let served = own.step(addresses, &undisturbed_since).await;
+            if let Some(request) = &served {
                 let target = request.target();
                 crate::event!("generated", "{} {target}", request.method);
             }
-            if let Some(payload) = own.cached_request() {
-                shared.reads_cache(&client.machine.name, node, &payload);
+            if let Some(cached) = own.cached_request() {
+                shared.reads_cache(&client.machine.name, node, &cached);
             }
-            if response.is_none() || client.rng.chance(150) {
+            if served.is_none() || client.rng.chance(150) {
                 self.choose_node(&mut client);
             }
             client.pause(0, self.pause).await;

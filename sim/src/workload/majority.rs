@@ -90,10 +90,10 @@ impl Workload for MajorityWorkload {
     }
 
     async fn play(&self, mut client: WorkloadClient) {
-        let node = self.nodes.get(client.player.nth as usize - 1);
-        client.http.switch_to(client.shared.nodes[*node.unwrap_or(&self.nodes[0])]);
+        let node_index = self.nodes.get(client.player.nth as usize - 1);
+        client.http.switch_to(client.shared.nodes[*node_index.unwrap_or(&self.nodes[0])]);
         client.world.sleep(self.from.saturating_sub(trace::now())).await;
-        if node.is_some() { self.probe(client).await } else { self.load(client).await }
+        if node_index.is_some() { self.probe(client).await } else { self.load(client).await }
     }
 
     async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {

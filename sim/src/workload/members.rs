@@ -130,10 +130,10 @@ impl Workload for MembersWorkload {
                 hold(&self.counts).polls += 1;
                 let node_name = name(node);
                 // It may be leaving.
-                let responses = |one: &Listed| one.name == node_name && [ALIVE, LEFT].contains(&one.status);
+                let is_itself = |one: &Listed| one.name == node_name && [ALIVE, LEFT].contains(&one.status);
                 // Without servers, this down policy hides everything.
                 let hidden = listed.is_empty() && client.shared.setup.has_down_policy("deny");
-                if !hidden && !listed.iter().any(responses) {
+                if !hidden && !listed.iter().any(is_itself) {
                     let listed =
                         display::listed(listed.iter().map(|one| format!("{} with status {}", one.name, one.status)));
                     client

@@ -38,11 +38,11 @@ pub struct UsageInstancesArgs {
 }
 
 pub async fn run(cx: &mut CliContext, usage: UsageCommand) -> anyhow::Result<ExitCode> {
-    let UsageCommand::Instances(requested) = usage;
-    let http = requested.http.client(cx).await?;
+    let UsageCommand::Instances(args) = usage;
+    let http = args.http.client(cx).await?;
     let mut report = http.usage().await?;
-    if requested.all_datacenters {
-        for name in http.catalog_datacenters(&requested.http.read_options()).await? {
+    if args.all_datacenters {
+        for name in http.catalog_datacenters(&args.http.read_options()).await? {
             if !report.usage.contains_key(&name) {
                 let remote = http.another().in_datacenter(Some(name.clone())).usage().await;
                 let cause = || format!("cannot count {name}; use -datacenter to count each of the others");
@@ -51,13 +51,13 @@ pub async fn run(cx: &mut CliContext, usage: UsageCommand) -> anyhow::Result<Exi
         }
     }
     cx.print_json(&report)?;
-    if !requested.connect {
+    if !args.connect {
         write!(cx.text_out(), "{}", billable(&report))?;
     }
-    if !requested.connect && !requested.billable {
+    if !args.connect && !args.billable {
         write!(cx.text_out(), "\n\n")?;
     }
-    if !requested.billable {
+    if !args.billable {
         write!(cx.text_out(), "{}", connect(&report))?;
     }
     Ok(ExitCode::SUCCESS)

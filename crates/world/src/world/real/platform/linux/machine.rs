@@ -36,7 +36,7 @@ pub fn prepare_datagrams(_socket: &tokio::net::UdpSocket) -> io::Result<()> {
 
 /// The information includes the disk that contains `dir`.
 pub fn describe(dir: &Path) -> io::Result<Machine> {
-    let kernel_name = uname();
+    let system_info = uname();
     let text = |part: &std::ffi::CStr| part.to_string_lossy().into_owned();
     let uptime = read_text("/proc/uptime")?;
     let uptime = uptime.split(' ').next().and_then(|seconds| seconds.parse().ok()).unwrap_or_default();
@@ -49,9 +49,9 @@ pub fn describe(dir: &Path) -> io::Result<Machine> {
     };
     let processors = read_text("/proc/cpuinfo")?;
     Ok(Machine {
-        name: text(kernel_name.nodename()),
-        kernel: text(kernel_name.release()),
-        architecture: text(kernel_name.machine()),
+        name: text(system_info.nodename()),
+        kernel: text(system_info.release()),
+        architecture: text(system_info.machine()),
         system: pairs(&read_text("/etc/os-release").unwrap_or_default(), '=').into_iter().collect(),
         uptime: Duration::from_secs_f64(uptime),
         processes: processes.count() as u64,
