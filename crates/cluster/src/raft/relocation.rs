@@ -24,13 +24,13 @@ const RELOCATED_DIVISOR: u64 = 128;
 impl Raft {
     /// Goes through the state once, and returns whether it has come to the end.
     pub async fn relocate_values(&self, gauge: &MemoryGauge) -> bool {
-        let (world, (mut min, memory)) = (&self.inner.world, gauge.reading());
+        let (world, (mut min_used, memory)) = (&self.inner.world, gauge.reading());
         let (mut relocation, bytes) = (HeapRelocation::default(), world.entropy.portion(RELOCATION_STEP) as u64);
         while !relocation.is_done() {
             // Give up if, under pressure, the use has risen above its lowest by twice what a relocation should need.
             let used = gauge.reading().0;
-            min = min.min(used);
-            if gauge.pressure() >= MemoryPressure::DropCaches && used - min > 2 * (memory / RELOCATED_DIVISOR) {
+            min_used = min_used.min(used);
+            if gauge.pressure() >= MemoryPressure::DropCaches && used - min_used > 2 * (memory / RELOCATED_DIVISOR) {
                 return false;
             }
             let step = self.inner.raft.with_state_machine(move |machine| {

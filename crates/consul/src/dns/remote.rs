@@ -182,13 +182,14 @@ impl DnsResolver<'_> {
         let query = query.map(|query| serde_json::from_str(&query)).transpose().map_err(unreadable)?;
         // `HOST_TOKEN` stands for a host of another datacenter, which gets the permissions of this server's own host
         // token.
-        let read = |state: &State| {
+        let read_host_token = |state: &State| {
             EnrollmentView::of(state)
                 .host_token(self.store.identity().id)
                 .filter(|_| EnrollmentView::of(state).is_federated())
                 .cloned()
         };
-        let token = if token.0 == HOST_TOKEN { self.store.read_local(read).unwrap_or_default() } else { token };
+        let token =
+            if token.0 == HOST_TOKEN { self.store.read_local(read_host_token).unwrap_or_default() } else { token };
         let (message, agent, token, query) = (&message, (&*node, &*datacenter), &token.0, query.as_ref());
         let request = ResolverInput { message, question, settings, agent, client, token, seed, now, aliases, query };
         let LocalReply { alone, better } = self.resolve(request, &request.caller()).await?;

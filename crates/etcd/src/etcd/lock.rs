@@ -65,8 +65,8 @@ async fn contend(
 ) -> Result<Option<AcquiredLock>, GrpcStatus> {
     // A waiter waits for two keys, and keeps its value. The permits stay with the task, so clients that leave cannot
     // pile tasks up.
-    let retained = 2 * name.len() + value.as_ref().map_or(0, Bytes::len);
-    let waits = call.account.acquire_now(BudgetResource::Waits, 2 + retained / limits::WAIT_BYTES)?;
+    let retained_bytes = 2 * name.len() + value.as_ref().map_or(0, Bytes::len);
+    let waits = call.account.acquire_now(BudgetResource::Waits, 2 + retained_bytes / limits::WAIT_BYTES)?;
     // A slice would keep the whole request in memory.
     let (name, value) = (name.to_vec(), value.as_deref().map(Bytes::copy_from_slice));
     let (mut responder, response) = oneshot::channel();

@@ -263,10 +263,10 @@ impl WatchMultiplexer {
             ));
         }
         let EtcdCall { service, caller, account, .. } = &self.call;
-        let retained = request.key.len() + request.range_end.len();
+        let retained_bytes = request.key.len() + request.range_end.len();
         account.admit_wait()?;
         // One wait, and more if the keys are long.
-        let _permit = account.acquire_now(BudgetResource::Waits, 1 + retained / limits::WAIT_BYTES)?;
+        let _permit = account.acquire_now(BudgetResource::Waits, 1 + retained_bytes / limits::WAIT_BYTES)?;
         let start = Some(request.start_revision).filter(|start| *start != 0);
         let start = start.map(u64::try_from).transpose().map_err(|_| status::COMPACTED)?;
         let (watch, revision) = service.keys.watch(caller, range, start).await?;

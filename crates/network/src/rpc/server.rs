@@ -174,10 +174,10 @@ impl RpcServerContext {
     /// If too many connections have not finished the handshake, the oldest one is closed. So strangers that only
     /// connect cannot keep out peers that do the handshake.
     fn make_room_for(&self, number: u64) {
-        let mut handshake = hold(&self.handshaking);
-        handshake.insert(number);
-        let oldest = if handshake.len() > self.shares.handshakes() { handshake.pop_first() } else { None };
-        drop(handshake);
+        let mut handshaking = hold(&self.handshaking);
+        handshaking.insert(number);
+        let oldest = if handshaking.len() > self.shares.handshakes() { handshaking.pop_first() } else { None };
+        drop(handshaking);
         if let Some(oldest) = oldest {
             self.connections.abort(oldest);
         }

@@ -71,15 +71,15 @@ impl Raft {
         let others = self.local_servers().into_iter().filter(|server| server.id != self.inner.joining.id);
         let send = |RaftServerInfo { id, member, .. }: RaftServerInfo| {
             Box::pin(async move {
-                let response = self.inner.links.call::<call::Servers>((id, &member), &Empty, limits::HELLO_TIMEOUT);
-                response.await.map(|ServersResponse(servers)| servers)
+                let pending = self.inner.links.call::<call::Servers>((id, &member), &Empty, limits::HELLO_TIMEOUT);
+                pending.await.map(|ServersResponse(servers)| servers)
             })
         };
-        let response: Vec<_> = others.map(send).collect();
-        if response.is_empty() {
+        let calls: Vec<_> = others.map(send).collect();
+        if calls.is_empty() {
             return Err(no_leader());
         }
-        select_ok(response).await.map(|(servers, _)| servers).map_err(|_| no_leader())
+        select_ok(calls).await.map(|(servers, _)| servers).map_err(|_| no_leader())
     }
 
     /// Removes a server from the cluster, whether it runs or not.
@@ -310,19 +310,19 @@ impl Raft {
         let (local_id, alive) = (self.inner.links.cluster.identity().node, self.alive());
         let others = self.local_servers().into_iter().filter(|server| server.voter && server.id != local_id);
         // The successor that the caller has named, if any. It must be alive, and no other one counts as success.
-        let response = to;
+        let requested = to;
         let to = match to {
             Some(to) if to == local_id => return Ok(()),
             Some(to) => others.map(|server| server.id).find(|id| *id == to),
             None => others.max_by_key(|server| (alive.contains(&server.id), server.last_index)).map(|server| server.id),
         };
         let to = to.ok_or_else(|| Error::Request(format!("{NO_OTHER_PEER}: no other voting server can lead")))?;
-        if response.is_some() && !alive.contains(&to) {
+        if requested.is_some() && !alive.contains(&to) {
             return Err(Error::Retry(format!("server {to} does not answer the leader: start it, or choose another")));
         }
         tracing::info!(%to, "handing over the lead");
         debug_assert!(
-            to != local_id && response.is_none_or(|response| response == to),
+            to != local_id && requested.is_none_or(|requested| requested == to),
             "the lead goes to the wrong server"
         );
         self.inner.raft.trigger().transfer_leader(to).await.map_err(|fatal| Error::Retry(cause(&fatal).into()))?;
@@ -340,7 +340,7 @@ impl Raft {
         let moved = self.inner.world.timeout(limits::HAND_OVER_WAIT, moved).await;
         probe!(moved.is_none(), "no server takes over after a hand-over");
         let is_other =
-            matches!(self.whereabouts(), Some(LeaderLocation::Remote(id, _)) if response.is_some_and(|to| to != id));
+            matches!(self.whereabouts(), Some(LeaderLocation::Remote(id, _)) if requested.is_some_and(|to| to != id));
         moved.filter(|()| !is_other).ok_or_else(|| Error::Retry(format!("server {to} did not take over the lead")))
     }
 

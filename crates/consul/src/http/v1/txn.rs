@@ -205,8 +205,8 @@ async fn measure(call: &HttpCall, seen: Option<AuthorizedState>, plan: TxnPlan) 
     };
     let (size, operations) = call.offload().run(count).await?;
     if size > limits::MAX_TXN_ANSWER {
-        let max_bytes = limits::MAX_TXN_ANSWER / limits::MIB;
-        let text = format!("The keys that this transaction reads have more than {max_bytes} MiB: read them in parts");
+        let max_mib = limits::MAX_TXN_ANSWER / limits::MIB;
+        let text = format!("The keys that this transaction reads have more than {max_mib} MiB: read them in parts");
         return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     Ok(TxnPlan { operations, size })

@@ -51,8 +51,8 @@ pub(super) async fn check_no_cluster(world: &World, config: &Config) -> Result<(
         return Ok(());
     }
     // With an init file, `creates_cluster` has already tried the addresses to join, and no server has responded.
-    let has_requested = config.managed.as_deref().and_then(InitFile::of).is_some();
-    if !has_requested && (!config.join.retry_join.is_empty() || !config.join.start_join.is_empty()) {
+    let has_tried_join = config.managed.as_deref().and_then(InitFile::of).is_some();
+    if !has_tried_join && (!config.join.retry_join.is_empty() || !config.join.start_join.is_empty()) {
         return Err(Error::Operator(format!(
             "init would create a separate cluster, which cannot join other nodes. {CURE}. On the first server, remove \
              retry_join and start_join"

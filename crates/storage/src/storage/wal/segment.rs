@@ -135,11 +135,13 @@ impl SegmentManager {
             match order {
                 Some(None) => return,
                 Some(Some(SegmentCommand::Retire(sequence))) => self.retire(sequence).await,
-                Some(Some(SegmentCommand::Prepare(sequence, min, reply))) => wanted = Some((sequence, min, reply)),
+                Some(Some(SegmentCommand::Prepare(sequence, min_capacity, reply))) => {
+                    wanted = Some((sequence, min_capacity, reply))
+                }
                 None => {}
             }
-            let Some((sequence, min, reply)) = wanted.take() else { continue };
-            match self.prepare(sequence, self.capacity.max(min)).await {
+            let Some((sequence, min_capacity, reply)) = wanted.take() else { continue };
+            match self.prepare(sequence, self.capacity.max(min_capacity)).await {
                 Ok(segment) => {
                     shared.set_full(None);
                     // If the writer has failed, the next start finds the unused segment.
@@ -147,7 +149,7 @@ impl SegmentManager {
                 }
                 Err(error) => {
                     shared.set_full(Some(error));
-                    wanted = Some((sequence, min, reply));
+                    wanted = Some((sequence, min_capacity, reply));
                 }
             }
         }

@@ -20,7 +20,7 @@ impl AuthorizedStore {
         };
         match result {
             Err(UnknownToken) if self.lacks_token_in(caller, state) => Err(self.not_ready().into()),
-            Ok(result) if result.permissions().is_unconfirmed() && access.awaits_confirmation() => {
+            Ok(authorizer) if authorizer.permissions().is_unconfirmed() && access.awaits_confirmation() => {
                 Err(self.not_ready().into())
             }
             Err(UnknownToken) => Err(self.0.store.token_awaits_restore(state).map_or(UnknownToken.into(), Into::into)),

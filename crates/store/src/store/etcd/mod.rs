@@ -261,7 +261,7 @@ impl EtcdStore {
         let view = self.store().fresh_view(&ReadOptions::default()).await.ok()?.view;
         let evaluate = move |keys: &EtcdKeySpace, past: &PastSnapshot<'_>| {
             let working = account
-                .map(|charged| charged.charge(BudgetResource::Decoded, cost::evaluation_bytes(keys, &txn, &executed)));
+                .map(|account| account.charge(BudgetResource::Decoded, cost::evaluation_bytes(keys, &txn, &executed)));
             let results = cost::deletion_results(keys, &txn, &executed);
             Some((results.or_else(|| EtcdKeySpace::evaluate(&txn, &executed, past))?, working))
         };

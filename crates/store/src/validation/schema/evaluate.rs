@@ -83,7 +83,7 @@ impl<'a> SchemaEvaluator<'a, '_> {
         let verdict = subschema.keywords.iter().try_for_each(|keyword| self.keyword(keyword, value, &mut local_flags));
         self.scope.pop();
         self.budget.free(flags);
-        verdict.map(|()| evaluated.iter_mut().zip(local_flags).for_each(|(flag, local_flags)| *flag |= local_flags))
+        verdict.map(|()| evaluated.iter_mut().zip(local_flags).for_each(|(flag, local_flag)| *flag |= local_flag))
     }
 
     /// Applies a subschema that the value may violate.

@@ -99,17 +99,17 @@ fn links(acl: &AclTables, grants: &AclGrants) -> Vec<api::Link> {
 }
 
 fn services(grants: &AclGrants) -> Vec<api::ServiceIdentity> {
-    let convert = |convert: &ServiceIdentity| api::ServiceIdentity {
-        service_name: convert.name.clone(),
-        datacenters: convert.datacenters.clone(),
+    let convert = |identity: &ServiceIdentity| api::ServiceIdentity {
+        service_name: identity.name.clone(),
+        datacenters: identity.datacenters.clone(),
     };
     grants.services.iter().map(convert).collect()
 }
 
 fn nodes(grants: &AclGrants) -> Vec<api::NodeIdentity> {
-    let convert = |convert: &NodeIdentity| api::NodeIdentity {
-        node_name: convert.name.clone(),
-        datacenter: convert.datacenter.clone(),
+    let convert = |identity: &NodeIdentity| api::NodeIdentity {
+        node_name: identity.name.clone(),
+        datacenter: identity.datacenter.clone(),
     };
     grants.nodes.iter().map(convert).collect()
 }

@@ -234,8 +234,8 @@ async fn create_admin(call: ServerCall) -> HandlerResult {
 }
 
 async fn delete_former_admins(call: ServerCall) -> HandlerResult {
-    let caller_accessor = |state: &State, authorizer: &Authorizer| require_roll(state).map(|_| authorizer.accessor());
-    let caller_accessor = call.read_once(&ReadOptions::default(), caller_accessor).await?.value.flatten();
+    let read_accessor = |state: &State, authorizer: &Authorizer| require_roll(state).map(|_| authorizer.accessor());
+    let caller_accessor = call.read_once(&ReadOptions::default(), read_accessor).await?.value.flatten();
     if let Some(caller_accessor) = caller_accessor
         && call.write(RotationAction::KeepAdmin(caller_accessor).into()).await? == CommandReply::Done(true)
     {
