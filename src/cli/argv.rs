@@ -5,7 +5,7 @@
 //! switch off. Flags end at `--`, at `-`, and at the first other argument. clap's own description says which flags take
 //! values. Beyond Go's rules, a duration can begin with days, as in `30d`.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 use clap::{Arg, ArgAction, Command};
 
@@ -91,6 +91,12 @@ pub fn find_flag<'a>(command: &'a Command, word: &'a str) -> Option<(&'a Arg, Op
     Some((command.get_arguments().find(|arg| is_called(arg, name))?, value))
 }
 
+/// `None` unless the flag takes a duration and this one begins with days.
+fn duration_without_days(arg: &Arg, value: &OsStr) -> Option<String> {
+    let is_duration = arg.get_value_names().is_some_and(|names| names == ["DURATION"]);
+    if is_duration { without_days(value.to_str()?) } else { None }
+}
+
 /// Writes a duration such as `30d` or `1d12h` in the units that the API and the settings take.
 fn without_days(text: &str) -> Option<String> {
     let (days, rest) = text.split_once('d')?;
@@ -110,34 +116,37 @@ impl CommandLine {
 
     /// `flag` is `text` without its dashes.
     fn push_flag(&mut self, text: &str, flag: &str, rest: &mut impl Iterator<Item = OsString>) {
-        let Some((arg, value)) = find_flag(&self.command, text) else {
+        let Some((arg, inline_value)) = find_flag(&self.command, text) else {
             // clap knows one-letter flags with one dash. For an unknown flag, it suggests a similar one.
             self.translated.push(if flag.len() == 1 { text.into() } else { format!("--{flag}").into() });
             return;
         };
         let name = arg.get_long().unwrap_or_default();
-        let switch = matches!(arg.get_action(), ArgAction::SetTrue);
-        // clap's switches take no value, so `-flag=true` becomes `--flag`, and `-flag=false` is dropped. Any other flag
-        // is joined with its value by `=`, so that the value may begin with a dash.
-        match (switch, value.and_then(go_bool)) {
-            (true, Some(true)) => self.translated.push(format!("--{name}").into()),
-            (true, Some(false)) => {}
-            _ => {
-                let mut whole = OsString::from(format!("--{flag}"));
-                let is_separate = value.is_none() && arg.get_num_args().is_some_and(|n| n.min_values() > 0);
-                let next = is_separate.then(|| rest.next()).flatten();
-                if let Some(next) = &next {
-                    whole.push("=");
-                    whole.push(next);
-                }
-                let value = next.or(value.map(OsString::from));
-                let is_duration = arg.get_value_names().is_some_and(|names| names == ["DURATION"]);
-                match value.as_ref().and_then(|value| without_days(value.to_str()?)) {
-                    Some(duration) if is_duration => self.translated.push(format!("--{name}={duration}").into()),
-                    _ => self.translated.push(whole),
-                }
-                self.flags.extend(value.map(|value| TypedFlag { name: name.to_owned(), value, is_separate }));
+        let is_switch = matches!(arg.get_action(), ArgAction::SetTrue);
+
+        // clap's switches take no value, so `-flag=true` becomes `--flag`, and `-flag=false` is dropped.
+        if is_switch && let Some(is_on) = inline_value.and_then(go_bool) {
+            if is_on {
+                self.translated.push(format!("--{name}").into());
             }
+            return;
+        }
+
+        // Any other flag is joined with its value by `=`, so that the value may begin with a dash.
+        let mut translated = OsString::from(format!("--{flag}"));
+        let mut value = inline_value.map(OsString::from);
+        let is_separate = inline_value.is_none() && arg.get_num_args().is_some_and(|n| n.min_values() > 0);
+        if is_separate && let Some(next_word) = rest.next() {
+            translated.push("=");
+            translated.push(&next_word);
+            value = Some(next_word);
+        }
+        if let Some(duration) = value.as_deref().and_then(|value| duration_without_days(arg, value)) {
+            translated = format!("--{name}={duration}").into();
+        }
+        self.translated.push(translated);
+        if let Some(value) = value {
+            self.flags.push(TypedFlag { name: name.to_owned(), value, is_separate });
         }
     }
 

@@ -48,8 +48,8 @@ pub struct RunStage {
     pub ended: Duration,
     sites: Vec<WorkloadHost>,
     /// When the network repeats what it lost, once it is quiet; and whether it has.
-    goodbyes: Option<Duration>,
-    repeated: bool,
+    goodbyes_due: Option<Duration>,
+    has_repeated_goodbyes: bool,
 }
 
 /// What a client does.
@@ -111,8 +111,8 @@ impl RunStage {
             shared,
             sites,
             violation: None,
-            goodbyes: None,
-            repeated: false,
+            goodbyes_due: None,
+            has_repeated_goodbyes: false,
             in_storm: 0,
             ended: Duration::ZERO,
         }
@@ -165,11 +165,13 @@ impl RunStage {
             self.in_storm = hold(&self.shared.history).history().operations().len();
             self.shared.enter(RunPhase::Calm);
         }
-        if self.shared.phase() == RunPhase::Quiet
-            && now > *self.goodbyes.get_or_insert(now + GOODBYES)
-            && !std::mem::replace(&mut self.repeated, true)
-        {
-            self.cluster.repeat_goodbyes();
+        if self.shared.phase() == RunPhase::Quiet {
+            // All clients have hung up. A while after the first such step, tell the nodes that missed it, once.
+            let due = *self.goodbyes_due.get_or_insert(now + GOODBYES);
+            if now > due && !self.has_repeated_goodbyes {
+                self.has_repeated_goodbyes = true;
+                self.cluster.repeat_goodbyes();
+            }
         }
         self.violation = self.cluster.violation.take();
         if now > self.scene.span + TIMEOUT {

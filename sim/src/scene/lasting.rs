@@ -46,7 +46,7 @@ pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
     let is_small = scene.limits != Limits::Real;
     scene.the::<MajorityWorkload>().set(nodes, faulty, from, is_small);
     // Every write to the majority must succeed.
-    scene.the::<QuotaWorkload>().in_storm = false;
+    scene.the::<QuotaWorkload>().fills_during_storm = false;
 }
 
 /// Ends the faults of the plan where they would strike the majority, and adds those that last.

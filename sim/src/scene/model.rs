@@ -59,18 +59,27 @@ pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
     scene.the::<GeneratedWorkload>().focus = focus.or(rng.chance(400).then_some(RouteFocus::Locks));
 }
 
-/// Nothing can excuse a failed request. In the middle of the run the clients are idle, sometimes for a quarter of an hour.
+/// The generated workload runs alone, so nothing can excuse a failed request. After the start of the cluster, the
+/// clients are busy, then idle, sometimes for a quarter of an hour, and then busy again.
 pub(super) fn alone(scene: &mut Scene) {
     let mut rng = Rng::named(scene.seed, "model/shape");
-    let half = Duration::from_secs(if scene.is_short { 3 } else { 10 });
-    let idle = if rng.chance(50) { LONG_IDLE } else { Duration::from_secs(12) };
-    let generated = scene.the::<GeneratedWorkload>();
-    generated.mode = Mode::Alone;
-    generated.runs_serial_models = true;
-    generated.senders = *rng.pick(&[6, 9, 12]);
-    generated.pause = 20;
-    generated.idle = AFTERMATH + half..AFTERMATH + half + idle;
-    scene.span = AFTERMATH + 2 * half + idle;
+    let busy_time = Duration::from_secs(if scene.is_short { 3 } else { 10 });
+    // 5% of the runs have the long one.
+    let idle_time = if rng.chance(50) { LONG_IDLE } else { Duration::from_secs(12) };
+    // `AFTERMATH` is how long the start of the cluster can delay responses.
+    let idle_from = AFTERMATH + busy_time;
+    let idle_until = idle_from + idle_time;
+
+    let workload = scene.the::<GeneratedWorkload>();
+    workload.mode = Mode::Alone;
+    workload.runs_serial_models = true;
+    workload.senders = *rng.pick(&[6, 9, 12]);
+    // The longest pause between requests, in milliseconds.
+    workload.pause = 20;
+    workload.idle = idle_from..idle_until;
+
+    scene.span = idle_until + busy_time;
+    // No server joins later, and all clients share one host.
     scene.spare = 0;
     scene.sites = 1;
     scene.latency = Duration::from_millis(2);

@@ -194,8 +194,10 @@ impl FreshnessWorkload {
 
     /// Reads once, and follows with some blocking queries. Gives up if a fault may have lost the node's response.
     async fn follow(&self, client: &mut WorkloadClient) {
-        // All waiters draw the same for a while, so that client agents get equal queries, which share a view.
-        let mut rng = Rng::named(self.seed, &format!("{NAME}/{}", trace::now().as_secs() / 3));
+        // The random stream depends only on the seed and the current period of three seconds. So all waiters that
+        // begin in one period pick the same node, mode and wait. Client agents get equal queries, which share a view.
+        let period = trace::now().as_secs() / 3;
+        let mut rng = Rng::named(self.seed, &format!("{NAME}/{period}"));
         let (node, mode) = (*rng.pick(&client.nodes), Mode::draw(&mut rng));
         let wait = Duration::from_millis(*rng.pick(&[700, 3_000, 120_000]));
         client.http.switch_to(node);
@@ -204,15 +206,17 @@ impl FreshnessWorkload {
             let mut index = self.read(client, mode, None).await?;
             while client.rng.chance(800) && client.goes_on() {
                 // The next query of a slow watcher can arrive while a delta for the other one is on its way.
-                if client.player.nth > WAITERS {
+                let is_slow_watcher = client.player.nth > WAITERS;
+                if is_slow_watcher {
                     client.pause(0, 200).await;
                 }
-                let rare = [reached::SNAPSHOT, reached::RESTORE].map(reached::count);
+                let snapshots_before = reached::count(reached::SNAPSHOT);
+                let restores_before = reached::count(reached::RESTORE);
                 index = self.read(client, mode, Some((index, wait))).await?;
-                if reached::count(reached::SNAPSHOT) > rare[0] {
+                if reached::count(reached::SNAPSHOT) > snapshots_before {
                     probe!("a blocking query spans a snapshot");
                 }
-                if reached::count(reached::RESTORE) > rare[1] {
+                if reached::count(reached::RESTORE) > restores_before {
                     probe!("a blocking query spans a restore");
                 }
             }

@@ -29,14 +29,29 @@ const SOON: Duration = Duration::from_secs(40);
 /// What the seed drew.
 #[derive(Debug)]
 pub struct QuotaWorkload {
-    /// Whether it is also full in the storm.
-    pub in_storm: bool,
+    /// Whether the quota is also filled during the storm, the phase with faults. The audit always fills it.
+    pub fills_during_storm: bool,
+}
+
+/// Tries to add a key for some seconds. The quota is full, so every server must refuse that.
+async fn check_that_no_key_is_added(client: &mut WorkloadClient, filling_began: Duration) {
+    let until = trace::now() + Duration::from_millis(client.rng.between(2_000, 8_000));
+    while trace::now() < until && client.goes_on() {
+        client.switch_server();
+        let is_added = add_key(client).await.is_ok();
+        // Two things excuse a success: the audit removes the quota after the storm, and a restore can make room.
+        let has_capacity = |backup: &State| backup.kv().get(FILLER.as_bytes()).is_none();
+        if is_added && client.shared.storms() && !client.shared.restore_explains(filling_began, has_capacity) {
+            client.shared.contradict(NAME, "a key is added above the quota".into());
+        }
+        client.pause(100, 600).await;
+    }
 }
 
 #[async_trait]
 impl Workload for QuotaWorkload {
     fn draw(_: u64) -> Self {
-        QuotaWorkload { in_storm: true }
+        QuotaWorkload { fills_during_storm: true }
     }
 
     fn fits(&self, setup: &NodeSetup) -> bool {
@@ -59,22 +74,14 @@ impl Workload for QuotaWorkload {
     async fn play(&self, mut client: WorkloadClient) {
         client.await_cluster().await;
         client.pause(1_000, 10_000).await;
-        if !self.in_storm || !client.goes_on() {
+        if !self.fills_during_storm || !client.goes_on() {
             return;
         }
         let began = trace::now();
         if fill(&mut client).await.is_ok() {
-            let until = trace::now() + Duration::from_millis(client.rng.between(2_000, 8_000));
-            while trace::now() < until && client.goes_on() {
-                client.switch_server();
-                let is_added = add_key(&mut client).await.is_ok() && client.shared.storms();
-                let has_capacity = |backup: &State| backup.kv().get(FILLER.as_bytes()).is_none();
-                if is_added && !client.shared.restore_explains(began, has_capacity) {
-                    client.shared.contradict(NAME, "a key is added above the quota".into());
-                }
-                client.pause(100, 600).await;
-            }
+            check_that_no_key_is_added(&mut client, began).await;
         }
+        // Remove the quota. If the storm ends first, the audit does that.
         while client.shared.storms() && set_quota(&mut client, 0).await.is_err() {
             client.switch_server();
             client.pause(100, 600).await;

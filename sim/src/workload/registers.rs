@@ -105,15 +105,19 @@ impl Workload for RegistersWorkload {
         RegistersWorkload {
             clients: rng.between(3, 10) as u32,
             keys: rng.between(1, 6),
+            // These four are rates per thousand.
             reads: rng.between(200, 700),
             deletes: rng.between(0, 300),
             compares: rng.between(0, 600),
             abandons: rng.between(0, 60),
             hurry: Duration::from_millis(200),
             pause: Duration::from_millis(rng.between(5, 60)),
+            // In bytes. 15% of the runs have large values.
             padding: if rng.chance(150) { rng.between(20_000, 120_000) as usize } else { 0 },
+            // The numbers of registers that are no single keys.
             pairs: rng.below(3),
             machines: rng.below(3),
+            // These three are rates per thousand.
             waits: rng.below(200),
             doomed: rng.below(300),
             turns: 30,

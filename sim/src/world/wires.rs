@@ -64,7 +64,7 @@ struct Trouble {
     /// Nothing passes, in either direction.
     held: bool,
     /// For a slow reader, the pause after each read of at most `SIP` bytes.
-    rest: Option<Duration>,
+    pause_after_read: Option<Duration>,
 }
 
 /// One end of a connection.
@@ -124,7 +124,7 @@ impl SimConnections {
         wires[side].retain(|wire| Arc::strong_count(wire) > 1);
         wires[side].push(wire.clone());
         let inbound = Inbound::new(hold(&self.post).link(peer, host), opened);
-        Box::new(End { stream, inbound, wire, time: time.clone(), rest: None, written: false })
+        Box::new(End { stream, inbound, wire, time: time.clone(), current_pause: None, written: false })
     }
 
     /// Resets every connection of a host: both ends fail at their next use.
@@ -169,9 +169,9 @@ impl SimConnections {
         due.iter().for_each(|(_, wire)| wire.change(|trouble| trouble.held = false));
     }
 
-    /// Makes a host read a few bytes at a time, with a rest after each.
-    pub fn trickle(&self, host: IpAddr, rest: Option<Duration>) {
-        self.change(host, ConnectionFilter::All, |trouble| trouble.rest = rest);
+    /// Makes a host read a few bytes at a time, with a pause after each.
+    pub fn trickle(&self, host: IpAddr, pause_after_read: Option<Duration>) {
+        self.change(host, ConnectionFilter::All, |trouble| trouble.pause_after_read = pause_after_read);
     }
 
     /// The index into the arrays of `Host` for connections with `peer`.
@@ -219,7 +219,7 @@ impl Wire {
             }
             waiting.push(cx.waker().clone());
         }
-        if trouble.held { Poll::Pending } else { Poll::Ready(Ok(trouble.rest)) }
+        if trouble.held { Poll::Pending } else { Poll::Ready(Ok(trouble.pause_after_read)) }
     }
 }
 
@@ -229,7 +229,8 @@ struct End<S> {
     inbound: Inbound,
     wire: Arc<Wire>,
     time: Arc<dyn Time>,
-    rest: Option<Sleep>,
+    /// The pause of a slow reader since its last read.
+    current_pause: Option<Sleep>,
     /// Whether there is anything to flush. Madsim sends a message for each flush, and a message without bytes wakes the
     /// other end, which flushes: two ends would go on like that for ever.
     written: bool,
@@ -237,19 +238,20 @@ struct End<S> {
 
 impl<S: Stream> AsyncRead for End<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let slow = ready!(self.wire.pass(cx))?;
-        if let Some(rest) = &mut self.rest {
-            ready!(rest.as_mut().poll(cx));
-            self.rest = None;
+        let pause_after_read = ready!(self.wire.pass(cx))?;
+        // Wait for the end of the pause that the last read began.
+        if let Some(current_pause) = &mut self.current_pause {
+            ready!(current_pause.as_mut().poll(cx));
+            self.current_pause = None;
         }
         let End { stream, inbound, time, .. } = &mut *self;
-        let Some(rest) = slow else { return inbound.poll_read(stream, &**time, cx, buffer) };
+        let Some(pause) = pause_after_read else { return inbound.poll_read(stream, &**time, cx, buffer) };
         // A slow reader takes at most `SIP` bytes, and pauses before its next read.
-        let mut sip = vec![0; buffer.remaining().min(SIP)];
-        let mut part = ReadBuf::new(&mut sip);
-        ready!(inbound.poll_read(stream, &**time, cx, &mut part))?;
-        buffer.put_slice(part.filled());
-        self.rest = Some(self.time.sleep(rest));
+        let mut few_bytes = vec![0; buffer.remaining().min(SIP)];
+        let mut small_buffer = ReadBuf::new(&mut few_bytes);
+        ready!(inbound.poll_read(stream, &**time, cx, &mut small_buffer))?;
+        buffer.put_slice(small_buffer.filled());
+        self.current_pause = Some(self.time.sleep(pause));
         Poll::Ready(Ok(()))
     }
 }

@@ -37,6 +37,8 @@ mod busy;
 mod intervals;
 #[path = "../../../crates/store/src/limits.rs"]
 mod limits;
+#[path = "../../../crates/store/src/store/recent_changes.rs"]
+mod recent_changes;
 #[path = "../../../crates/store/src/store/watch.rs"]
 mod watch;
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use quorate_state::state::Key;
-use quorate_state::state::migration::{MigrationAction, MigrationProtocol, MigrationRecord, MigrationScope};
+use quorate_state::state::migration::{MigratedKeyOrZnode, MigrationAction, MigrationProtocol, MigrationScope};
 use quorate_state::state::zookeeper::{ZnodeAcl, ZnodeKind, ZnodePermission, ZooKeeperCredentials};
 use serde_json::json;
 
@@ -30,7 +30,7 @@ pub struct ImportPlan {
 impl ImportPlan {
     /// The step that begins its import.
     pub fn begin(&self, source: String) -> MigrationAction {
-        let leases = BTreeSet::from_iter(self.snapshot.records.values().filter_map(MigrationRecord::lease));
+        let leases = BTreeSet::from_iter(self.snapshot.records.values().filter_map(MigratedKeyOrZnode::lease));
         MigrationAction::Begin {
             source,
             excluded: self.scope.excluded.clone(),
@@ -109,17 +109,27 @@ impl<S: ImportSource> ImportJob<'_, S> {
         if self.flags.allow_open {
             return Ok(false);
         }
-        let is_protected = |record: &MigrationRecord| match record {
-            MigrationRecord::Node(node) => !node.acl.allows(&ZooKeeperCredentials::default(), ZnodePermission::Read),
-            MigrationRecord::Key { .. } => false,
+        let is_protected = |record: &MigratedKeyOrZnode| match record {
+            MigratedKeyOrZnode::Node(node) => !node.acl.allows(&ZooKeeperCredentials::default(), ZnodePermission::Read),
+            MigratedKeyOrZnode::Key { .. } => false,
         };
-        // Behind a password alone, the other nodes are open in the source too.
-        let guards_all = self.endpoint.has_certificate || self.source.demands_password();
-        // One permission decides about all nodes that an access list protects.
-        let by_list = source.iter().find(|(_, record)| is_protected(record)).map(|(name, _)| (name, true));
-        let by_login = source.iter().filter(|(_, record)| guards_all && !is_protected(record)).map(|(name, _)| name);
-        for (name, has_list) in by_list.into_iter().chain(sample(by_login).into_iter().map(|name| (name, false))) {
-            if self.target.is_open(datacenter.clone(), name, has_list).await? {
+        let demands_login = self.endpoint.has_certificate || self.source.demands_password();
+        // One permission decides about all nodes that an access list protects, so one of them is enough.
+        let protected_by_list = source.iter().find(|(_, record)| is_protected(record)).map(|(name, _)| name);
+        if let Some(name) = protected_by_list {
+            let has_access_list = true;
+            if self.target.is_open(datacenter.clone(), name, has_access_list).await? {
+                return Ok(true);
+            }
+        }
+        // The other names are protected only if the source admits nobody without a certificate or a password.
+        if !demands_login {
+            return Ok(false);
+        }
+        let protected_by_login = source.iter().filter(|(_, record)| !is_protected(record)).map(|(name, _)| name);
+        let has_access_list = false;
+        for name in sample(protected_by_login) {
+            if self.target.is_open(datacenter.clone(), name, has_access_list).await? {
                 return Ok(true);
             }
         }
@@ -173,8 +183,8 @@ fn local_root(scope: &MigrationScope, source: &RecordsByName, name: &Key) -> Opt
 }
 
 /// Whether a node loses neither data nor protection.
-fn can_replace(old: &MigrationRecord, new: &MigrationRecord) -> bool {
-    let (MigrationRecord::Node(old), MigrationRecord::Node(new)) = (old, new) else { return false };
+fn can_replace(old: &MigratedKeyOrZnode, new: &MigratedKeyOrZnode) -> bool {
+    let (MigratedKeyOrZnode::Node(old), MigratedKeyOrZnode::Node(new)) = (old, new) else { return false };
     old.kind == ZnodeKind::Persistent
         && (old.data_length() == 0 || old.data == new.data)
         && (old.acl == ZnodeAcl::default() || old.acl == new.acl)

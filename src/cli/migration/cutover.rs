@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use quorate_state::state::migration::{Migration, MigrationAction, MigrationProtocol, MigrationRecord};
+use quorate_state::state::migration::{MigratedKeyOrZnode, Migration, MigrationAction, MigrationProtocol};
 use serde_json::{Value, json};
 
 use super::ImportJob;
@@ -123,7 +123,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
     /// Returns the number of records of the copy, and its content in words.
     async fn summary(&mut self, migration: &Migration) -> anyhow::Result<(usize, String)> {
         let copy = self.read_copy(&migration.scope).await?;
-        let leases = BTreeSet::from_iter(copy.values().filter_map(MigrationRecord::lease)).len();
+        let leases = BTreeSet::from_iter(copy.values().filter_map(MigratedKeyOrZnode::lease)).len();
         Ok(match migration.scope.protocol {
             MigrationProtocol::Etcd => (copy.len(), format!("{} keys and {leases} leases", copy.len())),
             MigrationProtocol::ZooKeeper => {

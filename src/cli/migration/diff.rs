@@ -3,15 +3,15 @@
 use std::fmt;
 
 use quorate_state::state::Key;
-use quorate_state::state::migration::{MigrationRecord, MigrationScope, MigrationTransaction};
+use quorate_state::state::migration::{MigratedKeyOrZnode, MigrationScope, MigrationTransaction};
 use serde_json::{Value, json};
 
 use super::source::RecordsByName;
 
 pub struct RecordDiff<'a> {
     pub name: &'a Key,
-    pub source: Option<&'a MigrationRecord>,
-    pub copy: Option<&'a MigrationRecord>,
+    pub source: Option<&'a MigratedKeyOrZnode>,
+    pub copy: Option<&'a MigratedKeyOrZnode>,
     /// If both sides have the name.
     fields: Vec<&'static str>,
 }
@@ -53,17 +53,17 @@ pub fn compare<'a>(scope: &MigrationScope, source: &'a RecordsByName, copy: &'a 
 }
 
 /// The names of the fields that differ. Counters that this cluster's own writes can raise may be higher in the copy.
-fn fields(source: &MigrationRecord, copy: &MigrationRecord, is_shared: bool) -> Vec<&'static str> {
+fn fields(source: &MigratedKeyOrZnode, copy: &MigratedKeyOrZnode, is_shared: bool) -> Vec<&'static str> {
     let counts_alike = |source: u64, copy: u64| source == copy || (is_shared && source < copy);
     let equal: &[(&str, bool)] = match (source, copy) {
-        (MigrationRecord::Key { row: source, ttl }, MigrationRecord::Key { row: copy, ttl: copied_ttl }) => &[
+        (MigratedKeyOrZnode::Key { row: source, ttl }, MigratedKeyOrZnode::Key { row: copy, ttl: copied_ttl }) => &[
             ("value", source.value == copy.value),
             ("version", source.version == copy.version),
             ("create revision", source.create_revision == copy.create_revision),
             ("mod revision", source.mod_revision <= copy.mod_revision),
             ("lease", source.lease == copy.lease && (*ttl == 0 || ttl == copied_ttl)),
         ],
-        (MigrationRecord::Node(source), MigrationRecord::Node(copy)) => &[
+        (MigratedKeyOrZnode::Node(source), MigratedKeyOrZnode::Node(copy)) => &[
             ("data", source.data == copy.data),
             ("access list", source.acl == copy.acl),
             ("version", source.version == copy.version),
@@ -86,7 +86,7 @@ pub fn repair(scope: &MigrationScope, source: &RecordsByName, copy: &RecordsByNa
     let ancestors = source.iter().take_while(|(name, _)| scope.is_below(name.as_bytes()));
     let mut puts = Vec::from_iter(ancestors.chain(differences.iter().filter_map(|it| Some((it.name, it.source?)))));
     // Each batch takes a revision. In this order it finds one that the source has used, so the copy does not run ahead.
-    puts.sort_by_key(|(_, record)| if let MigrationRecord::Key { row, .. } = record { row.mod_revision } else { 0 });
+    puts.sort_by_key(|(_, record)| if let MigratedKeyOrZnode::Key { row, .. } = record { row.mod_revision } else { 0 });
     let deletions = differences.iter().rev().filter(|it| it.source.is_none()).map(|it| (it.name.clone(), None));
     let puts = puts.into_iter().map(|(name, record)| (name.clone(), Some(record.clone())));
     MigrationTransaction { revision: None, updates: deletions.chain(puts).collect() }

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use quorate_state::limits::{MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
 use quorate_state::state::Key;
 use quorate_state::state::migration::{
-    Migration, MigrationAction, MigrationProgress, MigrationRecord, MigrationTransaction,
+    MigratedKeyOrZnode, Migration, MigrationAction, MigrationProgress, MigrationTransaction,
 };
 use serde_json::json;
 use uuid::Uuid;
@@ -154,8 +154,8 @@ async fn apply(
 /// At least one batch. A transaction is split only if it does not fit into a batch of its own.
 fn batches(transactions: Vec<MigrationTransaction>) -> Vec<Vec<MigrationTransaction>> {
     // With this least weight, the bound on bytes also bounds the number of updates.
-    let weight = |(name, record): &(Key, Option<MigrationRecord>)| {
-        (name.as_bytes().len() + record.as_ref().map_or(0, MigrationRecord::bytes))
+    let weight = |(name, record): &(Key, Option<MigratedKeyOrZnode>)| {
+        (name.as_bytes().len() + record.as_ref().map_or(0, MigratedKeyOrZnode::bytes))
             .max(MIGRATION_BATCH_BYTES / MIGRATION_BATCH)
     };
     let parts = transactions.into_iter().flat_map(|MigrationTransaction { revision, updates }| {

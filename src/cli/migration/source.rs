@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::anyhow;
 use indicatif::ProgressBar;
 use quorate_state::state::Key;
-use quorate_state::state::migration::{MigrationRecord, MigrationScope, MigrationTransaction};
+use quorate_state::state::migration::{MigratedKeyOrZnode, MigrationScope, MigrationTransaction};
 use quorate_world::tls;
 use quorate_world::tls::{Certificates, Files, Trust};
 
@@ -17,7 +17,7 @@ use crate::limits;
 use crate::world::World;
 
 /// By name. So a node follows its parent.
-pub type RecordsByName = BTreeMap<Key, MigrationRecord>;
+pub type RecordsByName = BTreeMap<Key, MigratedKeyOrZnode>;
 
 pub struct SourceEndpoint {
     pub addresses: Vec<Address>,

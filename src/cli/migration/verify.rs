@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
 use quorate_state::state::Key;
-use quorate_state::state::migration::{MigrationRecord, MigrationScope};
+use quorate_state::state::migration::{MigratedKeyOrZnode, MigrationScope};
 use quorate_state::state::zookeeper::ZnodeKind;
 use serde_json::{Value, json};
 
@@ -127,9 +127,10 @@ impl<S: ImportSource> ImportJob<'_, S> {
     /// The copy without its ephemeral nodes.
     async fn read_lasting(&mut self, scope: &MigrationScope) -> anyhow::Result<RecordsByName> {
         let mut copy = self.read_copy(scope).await?;
-        copy.retain(
-            |_, record| !matches!(record, MigrationRecord::Node(node) if matches!(node.kind, ZnodeKind::Ephemeral(_))),
-        );
+        copy.retain(|_, record| match record {
+            MigratedKeyOrZnode::Node(node) => !matches!(node.kind, ZnodeKind::Ephemeral(_)),
+            MigratedKeyOrZnode::Key { .. } => true,
+        });
         Ok(copy)
     }
 

@@ -408,33 +408,62 @@ fn ports(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Ports> {
 }
 
 fn client_limits(read: &SettingReader, server: bool, warnings: &mut Vec<String>) -> Result<Limits> {
-    let max = |bound: usize| i64::try_from(bound).expect("limits are far below 2^63");
-    let size = |key, default| -> Result<usize> {
-        let bytes = read.number(key, max(default), 1, max(limits::MAX_VALUE_CEILING))?;
-        Ok(bytes.unsigned_abs() as usize)
-    };
-    const PER_CLIENT: &str = "limits.http_max_conns_per_client";
-    let per_client = read.limit(PER_CLIENT, max(limits::HTTP_CONNECTIONS_PER_CLIENT), i64::MAX)?;
-    if per_client > max(limits::HTTP_CONNECTIONS) {
-        let (source, all) = (read.source_of(PER_CLIENT), limits::HTTP_CONNECTIONS);
-        warnings.push(format!("{source}: an agent takes at most {all} HTTP connections from all clients together"));
-    }
-    let per_client = per_client.min(max(limits::HTTP_CONNECTIONS));
-    let sessions = read.number("limits.sessions_per_client", 0, 0, u32::MAX.into())?;
-    if sessions > 0 && !server {
-        return Err(read.wrong("limits.sessions_per_client", "only servers count sessions: set it on the servers"));
-    }
+    let http_max_conns_per_client = connections_per_client(read, warnings)?;
     Ok(Limits {
-        sessions_per_client: u32::try_from(sessions).ok().filter(|sessions| *sessions > 0),
-        // In Consul, 0 means no limit. Here the limit for all clients together still applies.
-        http_max_conns_per_client: if per_client == 0 { limits::HTTP_CONNECTIONS } else { per_client as usize },
-        kv_max_value_size: size("limits.kv_max_value_size", limits::MAX_VALUE)?,
-        txn_max_req_len: size("limits.txn_max_req_len", limits::MAX_BODY)?,
-        https_handshake_timeout: read
-            .parsed("limits.https_handshake_timeout", time)?
-            .map_or(limits::HTTPS_HANDSHAKE, |time| time.unwrap_or(HTTPS_HANDSHAKE_UNLIMITED)),
+        sessions_per_client: sessions_per_client(read, server)?,
+        http_max_conns_per_client,
+        kv_max_value_size: size_limit(read, "limits.kv_max_value_size", limits::MAX_VALUE)?,
+        txn_max_req_len: size_limit(read, "limits.txn_max_req_len", limits::MAX_BODY)?,
+        https_handshake_timeout: https_handshake_timeout(read)?,
         requests: request_rates(read)?,
     })
+}
+
+fn connections_per_client(read: &SettingReader, warnings: &mut Vec<String>) -> Result<usize> {
+    const KEY: &str = "limits.http_max_conns_per_client";
+    let total = limits::HTTP_CONNECTIONS;
+    let per_client = read.limit(KEY, to_i64(limits::HTTP_CONNECTIONS_PER_CLIENT), i64::MAX)?;
+    if per_client > to_i64(total) {
+        let source = read.source_of(KEY);
+        warnings.push(format!("{source}: an agent takes at most {total} HTTP connections from all clients together"));
+        return Ok(total);
+    }
+    // In Consul, 0 means no limit. Here the limit for all clients together still applies.
+    Ok(if per_client == 0 { total } else { per_client as usize })
+}
+
+/// `None` if there is no limit.
+fn sessions_per_client(read: &SettingReader, server: bool) -> Result<Option<u32>> {
+    const KEY: &str = "limits.sessions_per_client";
+    const UNLIMITED: i64 = 0;
+    let (default, min, max) = (UNLIMITED, 0, i64::from(u32::MAX));
+    let sessions = read.number(KEY, default, min, max)?;
+    if sessions == UNLIMITED {
+        return Ok(None);
+    }
+    if !server {
+        return Err(read.wrong(KEY, "only servers count sessions: set it on the servers"));
+    }
+    Ok(u32::try_from(sessions).ok())
+}
+
+/// Reads a limit in bytes.
+fn size_limit(read: &SettingReader, key: &str, default: usize) -> Result<usize> {
+    let (min, max) = (1, to_i64(limits::MAX_VALUE_CEILING));
+    let bytes = read.number(key, to_i64(default), min, max)?;
+    Ok(bytes.unsigned_abs() as usize)
+}
+
+fn https_handshake_timeout(read: &SettingReader) -> Result<Duration> {
+    let Some(configured) = read.parsed("limits.https_handshake_timeout", time)? else {
+        return Ok(limits::HTTPS_HANDSHAKE);
+    };
+    // `time` gives `None` for a duration that is zero or negative.
+    Ok(configured.unwrap_or(HTTPS_HANDSHAKE_UNLIMITED))
+}
+
+fn to_i64(limit: usize) -> i64 {
+    i64::try_from(limit).expect("limits are far below 2^63")
 }
 
 /// `limits.request_limits`. Consul has one limit for all clients of a server. Here each client has its own.

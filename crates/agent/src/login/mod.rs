@@ -120,9 +120,10 @@ pub(crate) fn check_imported(acl: &AclTables, report: &mut ImportReport) {
         .filter(|method| ["jwt", "kubernetes", "oidc"].contains(&&*method.kind));
     let mut claims = BTreeMap::new();
     for method in methods {
-        if let Err(strict) = check(method) {
+        if let Err(refusal_if_new) = check(method) {
+            // A new method is checked more strictly than a login needs, as for unknown settings. So this one may work.
             let sentence = match AuthMethodVerifier::new(method, Unknown::Ignored) {
-                Ok(_) => format!("auth methods have a setting without effect: {strict}"),
+                Ok(_) => format!("auth methods have a setting without effect: {refusal_if_new}"),
                 Err(reason) => format!("auth methods refuse new logins: {reason}"),
             };
             report.note(&sentence, Some(&|| method.name.clone()));

@@ -7,7 +7,7 @@
 //! A burst waits, and overload is refused at once. A client's queue counts as overloaded while its oldest write has
 //! waited for [`limits::BACKLOG_AGE`]. No further write joins it then. That refuses only the client whose queue it is.
 //!
-//! The leader's own entries, heartbeats and renewals do not come here. Start with [`ProposalAdmission::admit`].
+//! The leader's own entries, heartbeats and renewals do not come here. Start with [`TwoLaneProposalGate::admit`].
 //!
 //! A client may have only one very heavy entry in the log, and its permit returns only when that entry is applied or
 //! discarded. The end of a session or lease with 2,000 keys or more counts as very heavy, because counting further
@@ -87,7 +87,7 @@ impl ProposalCost {
     }
 }
 
-pub(super) struct ProposalAdmission {
+pub(super) struct TwoLaneProposalGate {
     small: Arc<AdmissionLane>,
     large: Arc<AdmissionLane>,
 }
@@ -133,16 +133,16 @@ pub(super) struct AdmissionPermit {
 /// Signals that a queued write is admitted, which makes its permit valid. `None` if it was admitted at once.
 type AdmissionReceiver = Option<oneshot::Receiver<()>>;
 
-impl ProposalAdmission {
+impl TwoLaneProposalGate {
     /// Splits the capacity for `commands` writes with `bytes` in total between the two lanes.
-    pub(super) fn new(commands: usize, bytes: usize) -> ProposalAdmission {
+    pub(super) fn new(commands: usize, bytes: usize) -> TwoLaneProposalGate {
         let lane = |commands, bytes: usize, clients: usize| {
             let capacity = ProposalCost { commands, kib: bytes / limits::KIB, work: clients * limits::CLIENT_WORK };
             Arc::new(AdmissionLane { capacity, ledger: Mutex::default() })
         };
         // Large writes get an eighth of the commands and three quarters of the bytes. Small ones get the rest.
         let (large_commands, small_bytes) = (commands / 8, bytes / 4);
-        ProposalAdmission {
+        TwoLaneProposalGate {
             small: lane(commands - large_commands, small_bytes, limits::HEAVY_ENTRIES),
             large: lane(large_commands, bytes - small_bytes, limits::HEAVY_ENTRIES),
         }

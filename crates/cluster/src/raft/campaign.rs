@@ -54,7 +54,7 @@ fn rank(request: &VoteRequest<TypeConfig>) -> CandidateRank {
 }
 
 /// A pre-vote is open until this is dropped.
-pub(super) struct PreVoteGuard<'a>(&'a ElectionCampaign, Uuid, OpenPreVote);
+pub(super) struct OpenPreVoteHandle<'a>(&'a ElectionCampaign, Uuid, OpenPreVote);
 
 impl ElectionCampaign {
     fn open(&self) -> MutexGuard<'_, BTreeMap<Uuid, OpenPreVote>> {
@@ -79,10 +79,10 @@ impl ElectionCampaign {
         request: &VoteRequest<TypeConfig>,
         now: Instant,
         time: Duration,
-    ) -> PreVoteGuard<'_> {
+    ) -> OpenPreVoteHandle<'_> {
         let open = OpenPreVote { term: request.vote.leader_id.term, rank: rank(request), until: now + time };
         self.open().insert(to, open);
-        PreVoteGuard(self, to, open)
+        OpenPreVoteHandle(self, to, open)
     }
 
     /// Whether another server's pre-vote has crossed one of this server, and this server is the better candidate.
@@ -94,7 +94,7 @@ impl ElectionCampaign {
     }
 }
 
-impl Drop for PreVoteGuard<'_> {
+impl Drop for OpenPreVoteHandle<'_> {
     fn drop(&mut self) {
         let mut open = self.0.open();
         if open.get(&self.1) == Some(&self.2) {

@@ -185,23 +185,31 @@ fn log_capacity(spare: u64) -> u64 {
 /// Turns the measured sizes into the bounds for backpressure. The caller fills in `reclaimable`.
 fn disk_capacity(server: &RaftInner, sizes: CheckpointSizes, checkpoint: Option<LogId>) -> DiskCapacity {
     let Some(spare) = sizes.spare else { return DiskCapacity::default() };
-    let (bounds, log) = (server.links.retention.limits, log_capacity(spare));
-    let fault = (log < limits::MIN_LOG_CAPACITY).then(|| {
+    let log_limits = server.links.retention.limits;
+
+    // How much new log fits before the next checkpoint. With too little, the server refuses growth.
+    let new_log_bytes = log_capacity(spare);
+    let fault = (new_log_bytes < limits::MIN_LOG_CAPACITY).then(|| {
         Error::Operator(format!(
             "the disk of the data directory is nearly full: its last {} MiB are kept for deletions and for compacting the \
              checkpoint. Free some space or delete data; writes go on by themselves",
             sizes.free / limits::MIB as u64
         ))
     });
-    // Growth needs the deficit covered, and spare space for `MIN_LOG_CAPACITY` of log.
-    let missing = (sizes.deficit + limits::LOG_DISK_FACTOR * limits::MIN_LOG_CAPACITY).saturating_sub(spare);
-    // Set aside what the new log will take in checkpoints and compactions. The log on disk may use all the rest.
-    let for_checkpoints = (limits::LOG_DISK_FACTOR - 1) * log.min(bounds.max);
-    let retainable = Some(bounds.trailing + spare - for_checkpoints);
+
+    // How much must be freed to allow growth: the deficit, and the space that the smallest allowed log takes.
+    let needed_for_growth = sizes.deficit + limits::LOG_DISK_FACTOR * limits::MIN_LOG_CAPACITY;
+    let missing = needed_for_growth.saturating_sub(spare);
+
+    // How much log may stay on disk: the trailing log, and the spare space that checkpoints and compactions do not
+    // need. The factor counts the log's own bytes once, and the rest of it is theirs.
+    let reserved_for_checkpoints = (limits::LOG_DISK_FACTOR - 1) * new_log_bytes.min(log_limits.max);
+    let retainable = log_limits.trailing + spare - reserved_for_checkpoints;
+
     DiskCapacity {
         checkpoint: checkpoint.map_or(0, |log_id| log_id.index),
-        log: Some(log),
-        retainable,
+        log: Some(new_log_bytes),
+        retainable: Some(retainable),
         missing,
         reclaimable: 0,
         compaction: sizes.compaction,

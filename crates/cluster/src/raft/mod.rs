@@ -92,7 +92,7 @@ use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
 use crate::{codec, limits};
 
-use admission::ProposalAdmission;
+use admission::TwoLaneProposalGate;
 use checkpointer::Checkpointer;
 use forward::{LeaderLocation, RequestIdAllocator};
 use integrity::data_loss::DataLossCheck;
@@ -192,9 +192,9 @@ struct RaftInner {
     /// A weak reference, because the layer above holds a handle of this server.
     duties: OnceLock<Weak<dyn LeaderRequestHandler>>,
     /// The writes that this server proposes as the leader.
-    admission: ProposalAdmission,
+    admission: TwoLaneProposalGate,
     /// The writes that it forwards. They share request ids and a connection, so their clients take turns here too.
-    forwarding: ProposalAdmission,
+    forwarding: TwoLaneProposalGate,
     /// Empty in a world that does not know its use of memory.
     gauge: OnceLock<Arc<crate::budget::gauge::MemoryGauge>>,
     /// The last snapshot that did not fit into the memory, and when it was given up.
@@ -317,8 +317,8 @@ impl Raft {
             installing: Arc::default(),
             membership: tokio::sync::Mutex::default(),
             duties: OnceLock::new(),
-            admission: ProposalAdmission::new(limits::ADMITTED_COMMANDS, admitted_bytes),
-            forwarding: ProposalAdmission::new(limits::OPEN_REQUESTS, admitted_bytes),
+            admission: TwoLaneProposalGate::new(limits::ADMITTED_COMMANDS, admitted_bytes),
+            forwarding: TwoLaneProposalGate::new(limits::OPEN_REQUESTS, admitted_bytes),
             gauge: OnceLock::new(),
             unfit_snapshot: Default::default(),
             tasks: OnceLock::new(),

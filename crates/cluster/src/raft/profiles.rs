@@ -37,18 +37,18 @@ pub fn acl_mode(settings: &SharedSettings) -> Option<AclMode> {
 #[derive(Default)]
 pub(super) struct ServerProfiles {
     local: OnceLock<SharedSettings>,
-    others: ArcSwap<BTreeMap<Uuid, ProfileSample>>,
+    others: ArcSwap<BTreeMap<Uuid, ReceivedServerProfile>>,
 }
 
 /// The last response of a server.
 #[derive(Clone)]
-struct ProfileSample {
+struct ReceivedServerProfile {
     name: String,
     received: Instant,
     profile: Arc<ServerProfile>,
 }
 
-impl ProfileSample {
+impl ReceivedServerProfile {
     /// What its clock shows now.
     fn time(&self, now: Instant) -> u64 {
         self.profile.time.saturating_add(now.since(self.received).as_millis() as u64)
@@ -133,34 +133,51 @@ impl Raft {
         World { clock: Arc::new(ClusterClock(self.clone())), ..self.inner.world.clone() }
     }
 
-    /// Asks the other servers now. Returns whether a majority of the voters has responded, with this server.
+    /// Fetches and stores the settings and clocks of the other servers, which later comparisons use. Returns whether a
+    /// majority of the voters has responded, counting this server.
     pub async fn compare_servers(&self) -> bool {
         let (inner, servers) = (&*self.inner, self.local_servers());
-        let send = async |RaftServerInfo { id, member, .. }: &RaftServerInfo| {
-            let result = inner.links.call::<call::Version>(
+        // Gives `None` if the server does not respond. A response can lack a usable profile.
+        let fetch_profile = async |RaftServerInfo { id, member, .. }: &RaftServerInfo| {
+            let pending = inner.links.call::<call::Version>(
                 (*id, member),
                 &VersionRequest { profile: true },
                 limits::PROFILE_WAIT,
             );
             let sent = inner.world.clock.now();
-            let response = result.await.ok();
-            inner.diagnostics.record_call(*id, response.is_some().then(|| inner.world.clock.now().since(sent)));
+            let response = pending.await.ok();
+            let round_trip = response.is_some().then(|| inner.world.clock.now().since(sent));
+            inner.diagnostics.record_call(*id, round_trip);
             let VersionResponse { profile, .. } = response?;
             let profile = profile.filter(ServerProfile::is_bounded).map(Arc::new);
             let received = inner.world.clock.now();
-            Some((*id, profile.map(|profile| ProfileSample { name: member.name.clone(), received, profile })))
+            Some((*id, profile.map(|profile| ReceivedServerProfile { name: member.name.clone(), received, profile })))
         };
         let others = servers.iter().filter(|server| server.id != inner.joining.id);
-        let responses: BTreeMap<Uuid, Option<ProfileSample>> =
-            join_all(others.map(send)).await.into_iter().flatten().collect();
+        let responses: BTreeMap<Uuid, Option<ReceivedServerProfile>> =
+            join_all(others.map(fetch_profile)).await.into_iter().flatten().collect();
         inner.diagnostics.retain(&servers);
-        // A server that has not responded keeps its last sample. Servers that are no longer members lose theirs.
-        let before = inner.profiles.others.load_full();
-        let last = |id: &Uuid| responses.get(id).map_or(before.get(id), Option::as_ref).cloned();
-        inner.profiles.others.store(Arc::new(servers.iter().filter_map(|it| Some((it.id, last(&it.id)?))).collect()));
+        self.store_profiles(&servers, &responses);
 
         let voters = Vec::from_iter(servers.iter().filter(|server| server.voter).map(|server| server.id));
-        voters.iter().filter(|id| **id == inner.joining.id || responses.contains_key(id)).count() > voters.len() / 2
+        let responding = voters.iter().filter(|id| **id == inner.joining.id || responses.contains_key(id)).count();
+        responding > voters.len() / 2
+    }
+
+    /// A server that has not responded keeps its last profile. Servers that are no longer members lose theirs.
+    fn store_profiles(&self, servers: &[RaftServerInfo], responses: &BTreeMap<Uuid, Option<ReceivedServerProfile>>) {
+        let previous = self.inner.profiles.others.load_full();
+        let mut profiles = BTreeMap::new();
+        for server in servers {
+            let newest = match responses.get(&server.id) {
+                Some(response) => response.as_ref(),
+                None => previous.get(&server.id),
+            };
+            if let Some(profile) = newest {
+                profiles.insert(server.id, profile.clone());
+            }
+        }
+        self.inner.profiles.others.store(Arc::new(profiles));
     }
 }
 

@@ -223,9 +223,13 @@ impl<'a> LogTrimmer<'a> {
         let unneeded = unneeded.max(excess.min(self.plan.evict).unwrap_or(0));
         // An unreadable entry goes too, so that followers get a snapshot. Nothing after the checkpoint may go.
         let upto = unneeded.max(links.retention.unreadable.load(Ordering::Relaxed)).min(checkpoint.index);
-        // Ask openraft only if the purge has advanced.
-        upto <= links.retention.purged.fetch_max(upto, Ordering::Relaxed)
-            || raft.trigger().purge_log(upto).await.is_ok()
+        // Record the new bound, and ask openraft to purge only if it has advanced.
+        let already_purged = links.retention.purged.fetch_max(upto, Ordering::Relaxed);
+        if upto <= already_purged {
+            return true;
+        }
+        let requested = raft.trigger().purge_log(upto).await;
+        requested.is_ok()
     }
 
     async fn plan_for(&self, checkpoint: LogId) -> LogPurgePlan {

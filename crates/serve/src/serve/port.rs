@@ -139,9 +139,10 @@ impl ProtocolPort {
         let rejections = Arc::new(ConnectionRejections::new(capacity, affordable));
         // No connections for probes, unless `with_probes` adds them.
         let reserve = ConnectionLimiter::new(0, 0);
-        // One address may have half of the late connections.
-        let late = late_connections(budgets.memory());
-        let (late, stop) = (ConnectionLimiter::new(late, late / 2), watch::Sender::new(false));
+        // A connection is late if it comes while the node is nearly out of memory. One address may have half of those.
+        let max_late_connections = late_connections(budgets.memory());
+        let late = ConnectionLimiter::new(max_late_connections, max_late_connections / 2);
+        let stop = watch::Sender::new(false);
         ProtocolPort { world: world.clone(), protocol, budgets, limiter, late, reserve, rejections, opened, stop }
     }
 

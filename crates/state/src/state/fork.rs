@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::catalog::CatalogCounts;
 use super::declared::TableDeclaration;
-use super::enrollment::BookkeepingChange;
+use super::enrollment::EnrollmentBookkeepingChange;
 use super::enrollment::datacenters::{FederatedDatacenter, Report};
 use super::enrollment::roll::HostRoll;
 use super::lifecycle::{OnRestore, TableLifecycle};
@@ -85,7 +85,7 @@ pub enum ForkChange {
 
 impl From<ForkChange> for Command {
     fn from(change: ForkChange) -> Command {
-        BookkeepingChange::Fork(change).into()
+        EnrollmentBookkeepingChange::Fork(change).into()
     }
 }
 

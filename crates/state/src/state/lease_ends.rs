@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::breaches::LockBreakingWrites;
 use super::catalog::{Check, CheckStatus, Node, node_key};
-use super::migration::MigrationRecord;
+use super::migration::MigratedKeyOrZnode;
 use super::restore::RestoreStage;
 use super::session::SERF_HEALTH;
 use super::txn::TxnOperation;
@@ -72,7 +72,7 @@ impl LeaseEnds {
             Command::Deregister { node, service: None, check: None } => self.nodes.extend([node_key(node)]),
             Command::Deregister { node, .. } => self.checks.extend([node_key(node)]),
             Command::Etcd(change) => self.add_etcd(change),
-            Command::Migration(change) => self.etcd.extend(change.records().filter_map(MigrationRecord::lease)),
+            Command::Migration(change) => self.etcd.extend(change.records().filter_map(MigratedKeyOrZnode::lease)),
             Command::ZooKeeper(change) => self.add_zookeeper(change),
             Command::Restore {
                 stage: RestoreStage::Begin { .. } | RestoreStage::Part { .. } | RestoreStage::Abandon,

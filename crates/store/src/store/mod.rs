@@ -14,6 +14,7 @@ mod intervals;
 mod lock;
 mod members;
 mod query;
+mod recent_changes;
 pub mod restore;
 mod sessions;
 pub mod stream;

@@ -58,7 +58,7 @@ pub struct ReadResult<T> {
 }
 
 /// A state, and how fresh it is.
-pub(super) struct FreshView {
+pub(super) struct ViewWithAge {
     pub view: Arc<StateView>,
     consistency: ReadConsistency,
     /// How old the state could be when it was read. [`Duration::MAX`] if this server has never heard from a leader.
@@ -152,7 +152,7 @@ impl Store {
 
     /// A state that is as fresh as `options` demand: this server's own for a stale read, and otherwise one that the
     /// leader's lease or a read-index round confirms.
-    pub(super) async fn fresh_view(&self, options: &ReadOptions) -> Result<FreshView> {
+    pub(super) async fn fresh_view(&self, options: &ReadOptions) -> Result<ViewWithAge> {
         let stale = options.accepts_stale();
         if stale {
             let fresh = self.newest(ReadConsistency::Stale);
@@ -166,10 +166,10 @@ impl Store {
         if consistency == ReadConsistency::Default
             && let Some(view) = self.inner.raft.leased().await
         {
-            return Ok(FreshView { view, consistency, age: Duration::ZERO });
+            return Ok(ViewWithAge { view, consistency, age: Duration::ZERO });
         }
         let view = self.unless_lagging(options, pin!(self.inner.raft.linearizable())).await??;
-        Ok(FreshView { view, consistency, age: Duration::ZERO })
+        Ok(ViewWithAge { view, consistency, age: Duration::ZERO })
     }
 
     /// Awaits a step of a read, but fails if the read [ends with a lag](ReadOptions::ends_with_lag) first.
@@ -184,10 +184,10 @@ impl Store {
     }
 
     /// The newest state of this server.
-    fn newest(&self, consistency: ReadConsistency) -> FreshView {
+    fn newest(&self, consistency: ReadConsistency) -> ViewWithAge {
         // First the age: meanwhile, the state can only become newer.
         let age = self.inner.raft.last_contact().unwrap_or(Duration::MAX);
-        FreshView { view: self.inner.raft.view(), consistency, age }
+        ViewWithAge { view: self.inner.raft.view(), consistency, age }
     }
 
     /// Whether nothing in the scope is newer than `index`. Can be `false` without need, because it does not read the
@@ -225,7 +225,7 @@ impl Store {
         wait + Duration::from_millis(self.inner.world.entropy.below(spread.saturating_add(1)))
     }
 
-    pub(super) fn read_response<T>(&self, result: ReadResult<T>, fresh: &FreshView) -> ReadResponse<T> {
+    pub(super) fn read_response<T>(&self, result: ReadResult<T>, fresh: &ViewWithAge) -> ReadResponse<T> {
         ReadResponse {
             value: result.value,
             index: result.index.max(1),
@@ -238,6 +238,6 @@ impl Store {
 }
 
 /// The view with the later state. If that is `b`, it gets the lower of the two ages, because it has all that `a` has.
-fn newer(a: FreshView, b: FreshView) -> FreshView {
-    if a.view.applied_index() >= b.view.applied_index() { a } else { FreshView { age: a.age.min(b.age), ..b } }
+fn newer(a: ViewWithAge, b: ViewWithAge) -> ViewWithAge {
+    if a.view.applied_index() >= b.view.applied_index() { a } else { ViewWithAge { age: a.age.min(b.age), ..b } }
 }

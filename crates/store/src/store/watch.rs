@@ -7,7 +7,7 @@
 //! The index also remembers recent changes. So a read that asks again "did anything change after index N?" often gets
 //! its response without a look at the rows.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,6 +17,7 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
 use super::intervals::{IntervalTree, KeyInterval};
+use super::recent_changes::RecentChanges;
 use crate::error::Result;
 use crate::raft::{CommitDemand, StateView, StateViewObserver};
 use crate::state::etcd::{KeyRange, RangeEnd};
@@ -25,8 +26,6 @@ use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
 
-/// Services whose last change a server remembers beyond `WATCH_RECENT`. Each takes about 100 bytes.
-const WATCH_SERVICES: usize = 65_536;
 /// Most recent changes that a read scans to avoid rebuilding its response. The scan blocks the state machine.
 const WATCH_SCAN: usize = 2_048;
 
@@ -100,63 +99,10 @@ impl WatchWaiter {
     }
 }
 
-/// The recent changes, oldest first.
-struct RecentChanges {
-    max: usize,
-    changes: VecDeque<TouchedRow>,
-    /// Every change after this revision is in `changes`.
-    since: u64,
-    /// For each service, the newest change that has left `changes`.
-    services: BTreeMap<Key, u64>,
-    /// The other services have no such change after this revision.
-    services_since: u64,
-}
-
-impl Default for RecentChanges {
-    fn default() -> Self {
-        RecentChanges::after(0, limits::WATCH_RECENT)
-    }
-}
-
-impl RecentChanges {
-    fn after(since: u64, max: usize) -> RecentChanges {
-        RecentChanges { max, changes: VecDeque::new(), since, services: BTreeMap::new(), services_since: since }
-    }
-
-    /// Every change of the scope after this revision is in `changes`.
-    fn floor(&self, scope: &WatchScope) -> u64 {
-        let (WatchScope::Key(subject, key) | WatchScope::Prefix(subject, key)) = scope;
-        service_of(*subject, key).map_or(self.since, |name| *self.services.get(name).unwrap_or(&self.services_since))
-    }
-
-    fn evict(&mut self, oldest: &TouchedRow) {
-        // `since` never goes back: changes that were replayed at the start can be older than it.
-        self.since = self.since.max(oldest.revision);
-        if let Some(name) = service_of(oldest.subject, &oldest.key) {
-            self.services.insert(name.into(), oldest.revision);
-        }
-    }
-
-    fn forget_services(&mut self) {
-        self.services.clear();
-        self.services_since = self.since;
-    }
-}
-
-/// The service's name with its separator (a zero byte), if a key or a prefix of service instances has all of it.
-fn service_of(subject: WatchSubject, key: &Key) -> Option<&[u8]> {
-    let bytes = (subject == WatchSubject::Service).then(|| key.as_bytes())?;
-    // The name of a service in the mesh begins with the separator.
-    Some(&bytes[..=bytes.iter().skip(1).position(|byte| *byte == 0)?])
-}
-
 impl WatchIndex {
     /// An index that remembers this many recent changes.
     pub fn remembering(max: usize) -> Self {
-        let inner = Mutex::new(WatchIndexInner {
-            recent: RecentChanges { max, ..RecentChanges::default() },
-            ..WatchIndexInner::default()
-        });
+        let inner = Mutex::new(WatchIndexInner { recent: RecentChanges::after(0, max), ..WatchIndexInner::default() });
         WatchIndex { inner, demand: OnceLock::new() }
     }
 
@@ -233,7 +179,7 @@ impl WatchIndex {
         let inner = self.lock();
         let changes = &inner.recent.changes;
         let [start, end] = [from, to].map(|revision| changes.partition_point(|change| change.revision <= revision));
-        let is_known = inner.recent.since <= from && from <= to && to <= inner.notified;
+        let is_known = inner.recent.complete_after <= from && from <= to && to <= inner.notified;
         is_known && end - start <= WATCH_SCAN && !changes.range(start..end).any(|change| scope.holds(change))
     }
 
@@ -441,26 +387,6 @@ impl WatchIndexInner {
             waiters.for_each(|waiter| waiter.hear(self.notified_of(*subject) + 1, self.newest_etcd));
         }
     }
-
-    fn remember(&mut self, touched: &[TouchedRow]) {
-        let recent = &mut self.recent;
-        // One more than fits, so that `since` moves past those that are left out.
-        recent.changes.extend(touched[touched.len().saturating_sub(recent.max + 1)..].iter().cloned());
-        while recent.changes.len() > recent.max {
-            if let Some(oldest) = recent.changes.pop_front() {
-                recent.evict(&oldest);
-            }
-        }
-        if touched.len() > recent.max || recent.services.len() > WATCH_SERVICES {
-            recent.forget_services();
-        }
-        debug_assert!(recent.services.len() <= WATCH_SERVICES, "too many services are remembered");
-        expensive_check(|| {
-            let lost = touched.iter().rev().nth(recent.changes.len());
-            assert!(lost.is_none_or(|lost| lost.revision <= recent.since), "a forgotten change counts as remembered");
-            assert!(recent.services_since <= recent.since, "services are forgotten beyond the other changes");
-        });
-    }
 }
 
 impl StateViewObserver for WatchIndex {
@@ -472,7 +398,7 @@ impl StateViewObserver for WatchIndex {
             Some([]) => {}
             Some(touched) => {
                 inner.round += 1;
-                inner.remember(touched);
+                inner.recent.remember(touched);
                 touched.iter().for_each(|change| inner.wake(change));
                 inner.wake_ranges(touched);
                 expensive_check(|| inner.assert_round(touched));
@@ -493,7 +419,7 @@ impl WatchIndex {
     /// Forgets all changes up to the state that the node starts with.
     pub(super) fn starting_at(&self, StateView { state, .. }: &StateView) {
         let mut inner = self.lock();
-        (inner.recent.since, inner.notified, inner.notified_etcd) =
+        (inner.recent.complete_after, inner.notified, inner.notified_etcd) =
             (state.revision(), state.revision(), state.etcd().revision());
         inner.recent.forget_services();
     }
@@ -528,7 +454,7 @@ impl WatchRegistration {
         *seen = inner.notified;
         let later = inner.recent.changes.iter().rev().take_while(|change| change.revision > after);
         let keys = later.filter(|change| self.scope.holds(change)).map(|change| change.key.clone());
-        (inner.recent.since <= after).then(|| keys.collect())
+        (inner.recent.complete_after <= after).then(|| keys.collect())
     }
 
     /// etcd's revisions at the last wake-up and at the last publication. Nothing in the scope has changed between them.

@@ -82,21 +82,21 @@ pub async fn recover(calm: &CalmCluster) -> Result<bool, String> {
 
 /// Rebuilds the cluster from a backup, which lacks a lock that a client still relies on. Nobody may get that lock, although
 /// the operator delays none (L1). Sometimes the cluster is lost again, and the same backup must give higher fences (G2).
-pub async fn rebuild(calm: &CalmCluster, backup: Bytes, book: &Mutex<LockHistory>) -> Result<(), String> {
+pub async fn rebuild(calm: &CalmCluster, backup: Bytes, history: &Mutex<LockHistory>) -> Result<(), String> {
     let mut client = calm.client();
     // The previous release leaves the delay to the operator.
     let is_old = calm.shared.hosts.iter().any(|host| host.is_server() && host.is_old());
-    let lease_end = if is_old { Duration::ZERO } else { hold_lock(&mut client, book).await? };
+    let lease_end = if is_old { Duration::ZERO } else { hold_lock(&mut client, history).await? };
 
     // A cluster that does not wait for its data is like any other new one, so the rival comes only after the restore.
     let awaits = client.rng.chance(500);
     replace_servers(calm, awaits).await;
     let restoring = async { restore_into(&mut await_bootstrap(calm, awaits).await?, backup.clone()).await };
     if awaits {
-        tokio::join!(restoring, contend(calm, book, lease_end)).0?;
+        tokio::join!(restoring, contend(calm, history, lease_end)).0?;
     } else {
         restoring.await?;
-        contend(calm, book, lease_end).await;
+        contend(calm, history, lease_end).await;
     }
     let mut client = calm.client_of(calm.shared.nodes[0]);
     end_lock_delay(&mut client).await?;
@@ -135,7 +135,7 @@ async fn end_lock_delay(client: &mut WorkloadClient) -> Result<(), String> {
 }
 
 /// Takes the lock, with an exact lease or as Consul's clients do, and never renews it. Returns when the lease ends.
-async fn hold_lock(client: &mut WorkloadClient, book: &Mutex<LockHistory>) -> Result<Duration, String> {
+async fn hold_lock(client: &mut WorkloadClient, history: &Mutex<LockHistory>) -> Result<Duration, String> {
     // `life` is even, because a session without `exact` lives for twice its TTL.
     let life = client.rng.between(COVERED_LEASE / 4, COVERED_LEASE / 2) * 2;
     let (query, ttl) = if client.rng.chance(500) { ("?exact", life) } else { ("", life / 2) };
@@ -144,24 +144,27 @@ async fn hold_lock(client: &mut WorkloadClient, book: &Mutex<LockHistory>) -> Re
     let until = trace::now() + Duration::from_secs(life).mul_f64(0.975);
     let session = client.put(&format!("/v1/session/create{query}"), body).await?;
     let fence = acquire(client, &session).await?.ok_or("a free lock is not granted")?;
-    hold(book).claims.push(LockBelief { client: client.player, lock: LOCK.into(), fence, from: trace::now(), until });
+    hold(history).claims.push(LockBelief {
+        client: client.player,
+        lock: LOCK.into(),
+        fence,
+        from: trace::now(),
+        until,
+    });
     Ok(until)
 }
 
-/// Asks the new servers for the lock until a moment, and records it if they grant it.
-async fn contend(calm: &CalmCluster, book: &Mutex<LockHistory>, end: Duration) {
-    let mut client = calm.client().beside("rival", &calm.shared.nodes[..1]);
-    while trace::now() < end {
+/// Plays a rival that asks the rebuilt cluster for the lock until `lease_end`. A client of the lost cluster relies on
+/// the lock until then, so a grant goes into the history, where the checker finds two holders.
+async fn contend(cluster: &CalmCluster, history: &Mutex<LockHistory>, lease_end: Duration) {
+    let mut client = cluster.client().beside("rival", &cluster.shared.nodes[..1]);
+    while trace::now() < lease_end {
         match lock(&mut client).await {
             Ok(Some(fence)) => {
                 let (from, until) = (trace::now(), trace::now());
-                return hold(book).claims.push(LockBelief {
-                    client: client.player,
-                    lock: LOCK.into(),
-                    fence,
-                    from,
-                    until,
-                });
+                let belief = LockBelief { client: client.player, lock: LOCK.into(), fence, from, until };
+                hold(history).claims.push(belief);
+                return;
             }
             Ok(None) => probe!("a rebuilt cluster refuses a lock that a client of the lost one relies on"),
             Err(_) => {}

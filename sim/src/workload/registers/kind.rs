@@ -162,32 +162,14 @@ impl RegisterKind {
     /// # Errors
     /// As [`RegisterKind::read`].
     pub fn in_backup(self, name: &str, state: &State) -> Result<Option<ObservedRow>, String> {
-        let key = |name: &str| {
-            let row = state.kv().get(name.as_bytes())?;
-            let value = std::str::from_utf8(&row.value).ok().and_then(|value| value.trim_end().parse().ok());
-            Some((value, row.modify_index, row.create_index))
+        let row = match self {
+            RegisterKind::Key => key_in_backup(name, state),
+            RegisterKind::Pair => pair_in_backup(name, state)?,
+            RegisterKind::Machine => machine_in_backup(name, state)?,
         };
-        let whole = |(value, modify_index, create_index): (Option<u64>, u64, u64)| {
-            let value = value.ok_or_else(|| format!("{name} holds nothing that anybody wrote"))?;
-            Ok::<_, String>(ObservedRow { value, modify_index, create_index })
-        };
-        match self {
-            RegisterKind::Key => key(name).map(whole).transpose(),
-            RegisterKind::Pair => match (key(&format!("{name}/a")), key(&format!("{name}/b"))) {
-                (a, b) if a == b => a.map(whole).transpose(),
-                _ => Err(format!("a backup has {name}/a and {name}/b from different transactions")),
-            },
-            RegisterKind::Machine => {
-                let service = state.catalog().service(name, "s");
-                let Some(row) = state.catalog().node(name) else {
-                    return service
-                        .map_or(Ok(None), |_| Err(format!("a service without its node {name} is in a backup")));
-                };
-                let value = row.node.meta.get("value").and_then(|value| value.parse::<u64>().ok());
-                let same = |value: &u64| service.is_some_and(|row| u64::from(row.service.port) == port(*value));
-                whole((value.filter(same), row.modify_index, row.create_index)).map(Some)
-            }
-        }
+        let Some(BackupRow { value, modify_index, create_index }) = row else { return Ok(None) };
+        let value = value.ok_or_else(|| format!("{name} holds nothing that anybody wrote"))?;
+        Ok(Some(ObservedRow { value, modify_index, create_index }))
     }
 
     /// What the response to a write proves about its effect. In doubt, the outcome is unknown.
@@ -259,6 +241,46 @@ fn machine(body: &[u8]) -> Result<Option<ObservedRow>, String> {
         Some(ObservedRow { value, modify_index, create_index })
     };
     found().map(Some).ok_or_else(|| format!("a machine and its service are of different registrations: {body}"))
+}
+
+/// A register as a backup has it.
+#[derive(PartialEq, Eq)]
+struct BackupRow {
+    /// `None` if no client can have written what it holds.
+    value: Option<u64>,
+    modify_index: u64,
+    create_index: u64,
+}
+
+fn key_in_backup(key: &str, state: &State) -> Option<BackupRow> {
+    let row = state.kv().get(key.as_bytes())?;
+    let value = std::str::from_utf8(&row.value).ok().and_then(|value| value.trim_end().parse().ok());
+    Some(BackupRow { value, modify_index: row.modify_index, create_index: row.create_index })
+}
+
+/// One transaction writes both keys of a pair, so they must be equal.
+fn pair_in_backup(name: &str, state: &State) -> Result<Option<BackupRow>, String> {
+    let first = key_in_backup(&format!("{name}/a"), state);
+    let second = key_in_backup(&format!("{name}/b"), state);
+    if first != second {
+        return Err(format!("a backup has {name}/a and {name}/b from different transactions"));
+    }
+    Ok(first)
+}
+
+/// One registration writes a node and its service, so the value in the node must match the service's port.
+fn machine_in_backup(name: &str, state: &State) -> Result<Option<BackupRow>, String> {
+    let service = state.catalog().service(name, "s");
+    let Some(row) = state.catalog().node(name) else {
+        if service.is_some() {
+            return Err(format!("a service without its node {name} is in a backup"));
+        }
+        return Ok(None);
+    };
+    let service_port = service.map(|row| u64::from(row.service.port));
+    let node_value = row.node.meta.get("value").and_then(|value| value.parse::<u64>().ok());
+    let value = node_value.filter(|value| service_port == Some(port(*value)));
+    Ok(Some(BackupRow { value, modify_index: row.modify_index, create_index: row.create_index }))
 }
 
 /// The service's port says which registration it came with.

@@ -19,7 +19,7 @@ use quorate_node::etcd::messages::{
 };
 use quorate_state::state::Key;
 use quorate_state::state::etcd::EtcdKeyRow;
-use quorate_state::state::migration::{MigrationRecord, MigrationScope, MigrationTransaction};
+use quorate_state::state::migration::{MigratedKeyOrZnode, MigrationScope, MigrationTransaction};
 
 use self::connection::EtcdSourceConnection;
 use self::pages::{RangePaginator, range};
@@ -166,7 +166,7 @@ impl ImportSource for EtcdSource {
 
     async fn write_back(&mut self, difference: &RecordDiff<'_>) -> anyhow::Result<()> {
         let key = Bytes::copy_from_slice(difference.name.as_bytes());
-        let Some(MigrationRecord::Key { row, ttl }) = difference.copy else {
+        let Some(MigratedKeyOrZnode::Key { row, ttl }) = difference.copy else {
             let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
             return self.connection.call::<Empty>("KV/DeleteRange", &request).await.map(drop);
         };
@@ -281,7 +281,7 @@ impl EtcdSource {
         Ok(())
     }
 
-    async fn record(&mut self, row: KeyValue) -> anyhow::Result<MigrationRecord> {
+    async fn record(&mut self, row: KeyValue) -> anyhow::Result<MigratedKeyOrZnode> {
         let ttl = if row.lease == 0 { 0 } else { self.ttl(row.lease).await? };
         let row = EtcdKeyRow {
             value: row.value,
@@ -290,7 +290,7 @@ impl EtcdSource {
             version: row.version.try_into()?,
             lease: row.lease,
         };
-        Ok(MigrationRecord::Key { row, ttl })
+        Ok(MigratedKeyOrZnode::Key { row, ttl })
     }
 
     async fn ttl(&mut self, id: i64) -> anyhow::Result<u64> {

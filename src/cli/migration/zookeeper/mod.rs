@@ -15,7 +15,7 @@ use indicatif::ProgressBar;
 use quorate_node::zookeeper::client::ReplyFrame;
 use quorate_node::zookeeper::wire::{JuteReader, opcode};
 use quorate_state::state::Key;
-use quorate_state::state::migration::{MigrationRecord, MigrationScope, MigrationTransaction};
+use quorate_state::state::migration::{MigratedKeyOrZnode, MigrationScope, MigrationTransaction};
 use quorate_state::state::zookeeper::{Znode, ZnodeAcl, ZnodeAclEntry, ZnodeStat, ZooKeeperIdentity, path};
 
 use self::session::{LOG_IN, ZooKeeperSourceSession};
@@ -30,7 +30,7 @@ use crate::world::World;
 /// The expected size of each name in a znode's list of children.
 const ZOOKEEPER_IMPORT_NAME: usize = 256;
 
-type RecordUpdates = Vec<(Key, Option<MigrationRecord>)>;
+type RecordUpdates = Vec<(Key, Option<MigratedKeyOrZnode>)>;
 
 pub struct ZooKeeperSource {
     session: ZooKeeperSourceSession,
@@ -108,7 +108,7 @@ impl ImportSource for ZooKeeperSource {
         // The copy also needs the nodes above the root: `/a` and `/a/b` for `/a/b/c`.
         let ancestors = Vec::from_iter(root.match_indices('/').skip(1).map(|(slash, _)| root[..slash].to_owned()));
         for (ancestor, znode) in ancestors.iter().zip(self.read_nodes(&ancestors).await?) {
-            records.extend(znode.map(|(node, _)| (ancestor.as_str().into(), MigrationRecord::Node(node))));
+            records.extend(znode.map(|(node, _)| (ancestor.as_str().into(), MigratedKeyOrZnode::Node(node))));
         }
         self.has_snapshot = true;
         Ok(SourceSnapshot { position, records, warnings })
@@ -163,7 +163,7 @@ impl ImportSource for ZooKeeperSource {
         let ZooKeeperSource { session, write_back, .. } = self;
         for (path, node) in nodes(copy) {
             let before =
-                if let Some(MigrationRecord::Node(old)) = source.get(path.as_bytes()) { old.created } else { 0 };
+                if let Some(MigratedKeyOrZnode::Node(old)) = source.get(path.as_bytes()) { old.created } else { 0 };
             if before < node.created {
                 write_back.sequence_number(session, &path, node.created).await.map_err(|it| write_back.explain(it))?;
             }
@@ -204,7 +204,7 @@ impl ZooKeeperSource {
                 let may_lack_children = stat.children > 0 && (is_replaced || !self.has_watch);
                 new_parents.extend(may_lack_children.then(|| (path.clone(), stat)));
                 match stat.ephemeral_owner {
-                    0 => updates.push((path.as_str().into(), Some(MigrationRecord::Node(node)))),
+                    0 => updates.push((path.as_str().into(), Some(MigratedKeyOrZnode::Node(node)))),
                     _ => self.ephemerals.extend([path.clone()]),
                 }
                 self.stats.insert(path, stat);
@@ -313,8 +313,8 @@ fn decode_node(acl: ZnodeAcl, before: &ZnodeStat, reply: &ReplyFrame) -> anyhow:
 
 fn nodes(records: &RecordsByName) -> impl Iterator<Item = (String, &Znode)> {
     records.iter().filter_map(|(name, record)| match record {
-        MigrationRecord::Node(node) => Some((name.to_string(), node)),
-        MigrationRecord::Key { .. } => None,
+        MigratedKeyOrZnode::Node(node) => Some((name.to_string(), node)),
+        MigratedKeyOrZnode::Key { .. } => None,
     })
 }
 
@@ -327,7 +327,7 @@ fn created(stat: &ZnodeStat) -> u64 {
 fn warnings(scope: &MigrationScope, records: &RecordsByName) -> Vec<String> {
     let mut warnings = BTreeSet::new();
     for (name, record) in records {
-        let MigrationRecord::Node(Znode { acl, .. }) = record else { continue };
+        let MigratedKeyOrZnode::Node(Znode { acl, .. }) = record else { continue };
         let path = name.to_string();
         warnings.extend(write_back::leftover(&path, acl));
         if path::parent(&path) == Some(path::QUOTA) {

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use quorate_node::zookeeper::wire::{JuteWriter, opcode};
-use quorate_state::state::migration::MigrationRecord;
+use quorate_state::state::migration::MigratedKeyOrZnode;
 use quorate_state::state::zookeeper::{
     Znode, ZnodeAcl, ZnodeAclEntry, ZnodePermission, ZooKeeperCredentials, ZooKeeperErrorCode, ZooKeeperIdentity, path,
 };
@@ -48,13 +48,13 @@ impl WriteBack {
     ) -> anyhow::Result<()> {
         let path = &difference.name.to_string();
         let parent = path::parent(path).unwrap_or(path::ROOT);
-        let Some(MigrationRecord::Node(new)) = difference.copy else {
+        let Some(MigratedKeyOrZnode::Node(new)) = difference.copy else {
             let code = self.write(session, parent, opcode::DELETE, |out| out.bytes(path).int(ANY_VERSION)).await?;
             check_code(path, if code == ZooKeeperErrorCode::NoNode as i32 { 0 } else { code })?;
             self.widened.remove(path);
             return Ok(());
         };
-        let Some(MigrationRecord::Node(old)) = difference.source else {
+        let Some(MigratedKeyOrZnode::Node(old)) = difference.source else {
             return self.create(session, parent, path, new).await;
         };
         let (has_new_data, has_new_list) = (old.data != new.data, old.acl != new.acl);

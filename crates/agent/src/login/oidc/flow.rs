@@ -23,12 +23,12 @@ pub struct OidcFlow {
     pub meta: BTreeMap<String, String>,
 }
 
-pub struct OidcFlowKey(hmac::Key);
+pub struct OidcFlowHmacKey(hmac::Key);
 
-impl OidcFlowKey {
-    pub fn new(method: &str, client_secret: &str, client_nonce: &str) -> OidcFlowKey {
+impl OidcFlowHmacKey {
+    pub fn new(method: &str, client_secret: &str, client_nonce: &str) -> OidcFlowHmacKey {
         let material = json!([method, client_secret, client_nonce]).to_string();
-        OidcFlowKey(hmac::Key::new(hmac::HMAC_SHA256, material.as_bytes()))
+        OidcFlowHmacKey(hmac::Key::new(hmac::HMAC_SHA256, material.as_bytes()))
     }
 
     pub fn encode(&self, flow: &OidcFlow) -> String {

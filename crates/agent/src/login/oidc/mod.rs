@@ -26,7 +26,7 @@ use crate::state::acl::AuthMethod;
 use crate::world::World;
 use config::OidcConfig;
 pub use config::without_unset;
-use flow::{OidcFlow, OidcFlowKey};
+use flow::{OidcFlow, OidcFlowHmacKey};
 
 /// Longest `state` parameter in an OIDC provider's URL, in bytes. Web servers commonly take request lines of 8 KiB.
 const OIDC_STATE: usize = 4096;
@@ -112,12 +112,12 @@ impl OidcVerifier {
         Ok((VerifiedCredential { claims, identity: identity::of_claims(&all) }, flow.meta))
     }
 
-    fn key(&self, client_nonce: &str) -> Result<OidcFlowKey, String> {
+    fn key(&self, client_nonce: &str) -> Result<OidcFlowHmacKey, String> {
         let min = OIDC_NONCE_MIN;
         if self.config.client_secret.is_empty() && client_nonce.len() < min {
             return Err(format!("the method has no client secret: send a random ClientNonce of {min} bytes or more"));
         }
-        Ok(OidcFlowKey::new(&self.method, &self.config.client_secret, client_nonce))
+        Ok(OidcFlowHmacKey::new(&self.method, &self.config.client_secret, client_nonce))
     }
 
     /// Exchanges the code for tokens at the provider's token endpoint, and returns that response.
@@ -126,7 +126,7 @@ impl OidcVerifier {
         world: &World,
         provider: &OidcProvider<'_>,
         code: &str,
-        key: &OidcFlowKey,
+        key: &OidcFlowHmacKey,
         flow: &OidcFlow,
     ) -> Result<Value, LoginError> {
         if code.is_empty() {

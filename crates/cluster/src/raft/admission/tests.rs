@@ -17,15 +17,20 @@ impl Write {
     }
 }
 
-fn admission() -> ProposalAdmission {
-    ProposalAdmission::new(limits::ADMITTED_COMMANDS, limits::admitted_bytes(limits::SEGMENT_BYTES))
+fn admission() -> TwoLaneProposalGate {
+    TwoLaneProposalGate::new(limits::ADMITTED_COMMANDS, limits::admitted_bytes(limits::SEGMENT_BYTES))
 }
 
-fn write_at(admission: &ProposalAdmission, client: ProposalClient, cost: ProposalCost, now: Instant) -> Option<Write> {
+fn write_at(
+    admission: &TwoLaneProposalGate,
+    client: ProposalClient,
+    cost: ProposalCost,
+    now: Instant,
+) -> Option<Write> {
     admission.join(client, cost, || now).map(|(permit, wait)| Write { _permit: permit, wait })
 }
 
-fn writes(admission: &ProposalAdmission, client: ProposalClient, cost: ProposalCost, count: usize) -> Vec<Write> {
+fn writes(admission: &TwoLaneProposalGate, client: ProposalClient, cost: ProposalCost, count: usize) -> Vec<Write> {
     Vec::from_iter((0..count).map(|_| write_at(admission, client, cost, Instant(0)).unwrap()))
 }
 
@@ -97,7 +102,7 @@ fn a_large_deletion_passes_writes_that_wait_only_for_bytes() {
 
 #[test]
 fn an_entry_that_is_larger_than_its_lane_gets_it_alone_and_is_not_passed() {
-    let admission = ProposalAdmission::new(64, limits::MIB);
+    let admission = TwoLaneProposalGate::new(64, limits::MIB);
     let first = writes(&admission, GREEDY, ProposalCost::new(100_000, 1), 1);
     let mut huge = writes(&admission, OTHER, ProposalCost::new(10 * limits::MIB, 1), 1);
     let mut later = writes(&admission, GREEDY, ProposalCost::new(100_000, 1), 1);

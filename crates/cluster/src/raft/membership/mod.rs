@@ -33,7 +33,7 @@ use crate::world::retry::Retry;
 /// Pause before a change of the membership is retried.
 const MEMBERSHIP_RETRY: Duration = Duration::from_millis(200);
 /// How long a stopping node tries to leave its cluster. The rest of `LEAVE_WAIT` is for all other steps.
-const LEAVE_TRIES: Duration = Duration::from_secs(10);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// After a failed leave, a server that is stopping has this long before it would join again.
 const REJOIN_PAUSE: Duration = Duration::from_secs(30);
 
@@ -99,35 +99,38 @@ impl Raft {
     /// one if this server was the leader.
     ///
     /// # Errors
-    /// Those of [`Raft::remove`]. [`Error::Retry`] after `LEAVE_TRIES`. [`Error::Operator`] if the disk
+    /// Those of [`Raft::remove`]. [`Error::Retry`] after `LEAVE_TIMEOUT`. [`Error::Operator`] if the disk
     /// refuses.
     pub async fn leave(&self) -> Result<()> {
         // The last server cannot leave its own cluster, and a server without a cluster has nothing to leave.
         if self.local_servers().len() < 2 {
             return Ok(());
         }
-        let mut last = None;
+        let mut last_error = None;
         // Boxed, because this large future is rarely needed and would make all its callers' futures large.
-        let leaving = Box::pin(async {
-            let leaving = &self.inner.joining.leaving;
-            *leaving.lock().await = self.inner.world.clock.now() + LEAVE_TRIES + REJOIN_PAUSE;
+        let attempts = Box::pin(async {
+            // A removed server would ask to join again. Prevent that during the attempts, and for a pause after them.
+            let no_rejoin_until = &self.inner.joining.leaving;
+            *no_rejoin_until.lock().await = self.inner.world.clock.now() + LEAVE_TIMEOUT + REJOIN_PAUSE;
             while let Err(error) = self.try_to_leave().await {
                 if !matches!(error, Error::Retry(_) | Error::Unknown(_)) {
                     return Err(error);
                 }
                 tracing::info!(%error, "cannot leave the cluster yet, trying again");
-                last = Some(error);
+                last_error = Some(error);
                 self.inner.world.sleep(MEMBERSHIP_RETRY).await;
             }
             probe!("a server is removed, and has not stored that it has left");
             self.inner.links.cluster.leave().await?;
-            // Leaving never ends now, so this process does not ask to join again.
-            *leaving.lock().await = crate::world::Instant(u64::MAX);
+            // The server has left, so this process does not ask to join again.
+            *no_rejoin_until.lock().await = crate::world::Instant(u64::MAX);
             Ok(())
         });
-        let left = self.inner.world.timeout(LEAVE_TRIES, leaving).await;
-        let reason = last.map(|error| format!(": {error}")).unwrap_or_default();
-        left.unwrap_or_else(|| Err(Error::Retry(format!("no leader agreed to it in time{reason}"))))
+        if let Some(result) = self.inner.world.timeout(LEAVE_TIMEOUT, attempts).await {
+            return result;
+        }
+        let reason = last_error.map(|error| format!(": {error}")).unwrap_or_default();
+        Err(Error::Retry(format!("no leader agreed to it in time{reason}")))
     }
 
     /// Lets a server that has left join again, because its operator has told it to.

@@ -51,20 +51,18 @@ pub static ROUTES: &[HttpRoute] = &[HttpRoute {
 /// `GET /v1/agent/metrics`
 pub async fn get(call: HttpCall) -> HandlerResult {
     let (registry, settings) = (&call.context.metrics, &call.context.config.telemetry);
-    let renamed = renamed(&call.context).await;
+    // Both formats have the registry's metrics, and then those that Consul has too, under Consul's names.
+    let consul_metrics = collect_consul_metrics(&call.context).await;
     if call.query.text("format").as_deref() == Some("prometheus") || is_prometheus(&call.head.headers) {
         let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(metrics::PROMETHEUS))]);
-        return Ok(reply::whole(
-            &call.head.headers,
-            headers,
-            consul::extend_prometheus(registry.prometheus(), renamed, settings).into(),
-        ));
+        let text = consul::extend_prometheus(registry.prometheus(), consul_metrics, settings);
+        return Ok(reply::whole(&call.head.headers, headers, text.into()));
     }
     // `2006-01-02 15:04:05 +0000 UTC`, as Go prints a time.
     let now = log::timestamp(call.context.world.clock.wall()).replace('T', " ");
     let now = format!("{} +0000 UTC", now.split('.').next().unwrap_or_default());
     let mut body = serde_json::to_value(Metrics::new(now, &registry.families())).unwrap_or_default();
-    consul::extend_json(&mut body, &renamed, settings);
+    consul::extend_json(&mut body, &consul_metrics, settings);
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }
 
@@ -78,7 +76,7 @@ pub struct AutopilotMetrics {
 }
 
 /// The metrics with Consul's names. Asks autopilot first, because a collector must not wait.
-async fn renamed(context: &HttpContext) -> Vec<ConsulMetric> {
+async fn collect_consul_metrics(context: &HttpContext) -> Vec<ConsulMetric> {
     if let Some(store) = context.backend.store() {
         let pending = async { if store.metrics().raft.leads { store.health().await.ok() } else { None } };
         let conditions = context.world.timeout(METRICS_WAIT, pending).await.flatten();
@@ -93,9 +91,9 @@ async fn renamed(context: &HttpContext) -> Vec<ConsulMetric> {
 /// Sends the metrics until the server stops.
 async fn push(context: Opaque<HttpContext>, mut sinks: Vec<StatsdSink>) {
     while context.world.timeout(STATSD_PERIOD, context.stopped()).await.is_none() {
-        let renamed = renamed(&context).await;
+        let consul_metrics = collect_consul_metrics(&context).await;
         for sink in &mut sinks {
-            sink.send(&context.world, &renamed, &context.config.telemetry).await;
+            sink.send(&context.world, &consul_metrics, &context.config.telemetry).await;
         }
     }
 }

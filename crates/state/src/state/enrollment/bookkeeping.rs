@@ -9,7 +9,7 @@ use crate::state::refusal::Result;
 use crate::state::{Command, OLDEST_RUNNING_FORMAT, State, rivalry};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum BookkeepingChange {
+pub enum EnrollmentBookkeepingChange {
     Fork(ForkChange),
     /// Takes back the beginning of a move to join tokens, unless a host has enrolled.
     CancelMove,
@@ -20,8 +20,8 @@ pub enum BookkeepingChange {
     },
 }
 
-impl From<BookkeepingChange> for Command {
-    fn from(change: BookkeepingChange) -> Command {
+impl From<EnrollmentBookkeepingChange> for Command {
+    fn from(change: EnrollmentBookkeepingChange) -> Command {
         Command::Enrollment(EnrollmentChange::Bookkeeping(change.into()).into())
     }
 }
@@ -31,7 +31,7 @@ impl EnrollmentChange {
     pub(in crate::state) fn first_version(&self) -> u8 {
         match self {
             EnrollmentChange::Bookkeeping(change)
-                if matches!(**change, BookkeepingChange::Fork(ForkChange::Yield(_))) =>
+                if matches!(**change, EnrollmentBookkeepingChange::Fork(ForkChange::Yield(_))) =>
             {
                 rivalry::FIRST_VERSION
             }
@@ -44,13 +44,13 @@ impl State {
     /// Returns whether the state has changed. The caller undoes a refused change.
     pub(super) fn apply_bookkeeping(
         &mut self,
-        change: &BookkeepingChange,
+        change: &EnrollmentBookkeepingChange,
         step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         match change {
-            BookkeepingChange::Fork(change) => self.change_fork(change, step),
-            BookkeepingChange::CancelMove => Ok(self.cancel_move()),
-            BookkeepingChange::LabelJoinToken { id, datacenter } => Ok(self.label_join_token(id, datacenter)),
+            EnrollmentBookkeepingChange::Fork(change) => self.change_fork(change, step),
+            EnrollmentBookkeepingChange::CancelMove => Ok(self.cancel_move()),
+            EnrollmentBookkeepingChange::LabelJoinToken { id, datacenter } => Ok(self.label_join_token(id, datacenter)),
         }
     }
 }

@@ -36,7 +36,7 @@ use crate::codec::{self, stored};
 use crate::limits::MAX_JOIN_TOKENS;
 use crate::secret::Secret;
 
-pub use self::bookkeeping::BookkeepingChange;
+pub use self::bookkeeping::EnrollmentBookkeepingChange;
 
 /// The SHA-256 of a random secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,7 +122,7 @@ pub enum EnrollmentChange {
     Roll(roll::RollChange),
     /// Takes a step of a rotation of secrets.
     Rotate(Box<rotation::RotationAction>),
-    Bookkeeping(Box<BookkeepingChange>),
+    Bookkeeping(Box<EnrollmentBookkeepingChange>),
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]

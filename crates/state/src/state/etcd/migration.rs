@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::{EtcdChange, EtcdKeyRow, EtcdKeySpace, EtcdLease, EtcdOp, KeySpaceHeader, check_imported, check_lease};
 use crate::limits::MAX_REVISION;
-use crate::state::migration::{MigrationProtocol, MigrationRecord, MigrationScope, MigrationTransaction};
+use crate::state::migration::{MigratedKeyOrZnode, MigrationProtocol, MigrationScope, MigrationTransaction};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::{CommandExecution, Key, State};
 
@@ -24,10 +24,10 @@ impl EtcdKeySpace {
         &self,
         prefix: &str,
         after: Option<&[u8]>,
-    ) -> impl Iterator<Item = (Key, MigrationRecord)> {
+    ) -> impl Iterator<Item = (Key, MigratedKeyOrZnode)> {
         self.rows.prefix(prefix.as_bytes(), after).map(|(key, row)| {
             let ttl = self.lease(row.lease).map_or(0, |lease| lease.ttl);
-            (key.clone(), MigrationRecord::Key { row: EtcdKeyRow::clone(row), ttl })
+            (key.clone(), MigratedKeyOrZnode::Key { row: EtcdKeyRow::clone(row), ttl })
         })
     }
 
@@ -40,7 +40,7 @@ impl EtcdKeySpace {
         self.raise_revision(transaction.position().saturating_sub(1));
         let mut written = Vec::new();
         for (key, record) in &transaction.updates {
-            let Some(MigrationRecord::Key { row, ttl }) = record else {
+            let Some(MigratedKeyOrZnode::Key { row, ttl }) = record else {
                 written.extend(self.rows.remove(key.as_bytes()).map(|old| (key.clone(), Some(old), None)));
                 continue;
             };

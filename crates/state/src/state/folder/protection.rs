@@ -134,20 +134,30 @@ impl State {
         Some(Box::new(self.rules().stored_protections(prefix).cloned().map(ReplicaRecord::Protection)))
     }
 
-    /// Remembers an erasure for the copies of these keys. A copy passes on only those of its source.
+    /// Records that these keys were erased, so that their replicas in other datacenters erase them too. A key that is
+    /// itself in a replica gets no record here: a replica passes on only the erasures of its source.
     pub(super) fn record_erasures(&mut self, keys: &[Key], step: &mut CommandExecution<'_>) {
         for key in keys {
-            if self.check_own_key(key).is_ok() {
+            let is_own_key = self.check_own_key(key).is_ok();
+            if is_own_key {
                 let erasure = ReplicatedKeyProtection::Erasure { revision: step.revision, key: key.clone() };
                 self.tracking_mut().rules.protections.load(erasure.row_key(), erasure);
             }
             step.touch(WatchSubject::Folder, key.clone());
         }
+        self.forget_oldest_erasures();
+    }
+
+    /// Keeps only the newest `MAX_ERASURES` erasures of this datacenter's own keys.
+    fn forget_oldest_erasures(&mut self) {
         let protections = &self.rules().protections;
         if protections.rows.count(&[ERASURE]) > MAX_ERASURES {
-            let local = protections.under(ERASURE, &Key::from("")).filter(|it| self.check_own_key(it.key()).is_ok());
-            for oldest in BTreeSet::from_iter(local.cloned()).iter().rev().skip(MAX_ERASURES) {
-                self.tracking_mut().rules.protections.remove(oldest);
+            let any_key = Key::from("");
+            let own = protections.under(ERASURE, &any_key).filter(|erasure| self.check_own_key(erasure.key()).is_ok());
+            // Erasures sort by their revision.
+            let oldest_first = BTreeSet::from_iter(own.cloned());
+            for excess in oldest_first.iter().rev().skip(MAX_ERASURES) {
+                self.tracking_mut().rules.protections.remove(excess);
             }
         }
     }

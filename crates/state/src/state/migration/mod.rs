@@ -29,7 +29,7 @@ use crate::codec::stored;
 use crate::limits::{MAX_MIGRATION_BYTES, MAX_MIGRATIONS, MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
 
 pub(super) use originals::{ORIGINALS, Original};
-pub use record::{MigrationPage, MigrationRecord, MigrationTransaction};
+pub use record::{MigratedKeyOrZnode, MigrationPage, MigrationTransaction};
 pub use scope::{MigrationProtocol, MigrationScope};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,7 +117,7 @@ pub enum MigrationAction {
 
 impl MigrationChange {
     /// The records that it writes.
-    pub(super) fn records(&self) -> impl Iterator<Item = &MigrationRecord> {
+    pub(super) fn records(&self) -> impl Iterator<Item = &MigratedKeyOrZnode> {
         let transactions =
             if let MigrationAction::Apply { transactions, .. } = &self.action { &transactions[..] } else { &[] };
         transactions.iter().flat_map(|it| &it.updates).filter_map(|(_, record)| record.as_ref())
@@ -166,7 +166,7 @@ impl State {
     /// The next records under a root, after the one with this name.
     pub fn migration_page(&self, protocol: MigrationProtocol, root: &str, after: Option<&[u8]>) -> MigrationPage {
         let mut bytes = 0;
-        let fits = |(name, record): &(Key, MigrationRecord)| {
+        let fits = |(name, record): &(Key, MigratedKeyOrZnode)| {
             let is_first = bytes == 0;
             bytes += name.as_bytes().len() + record.bytes();
             is_first || bytes <= MIGRATION_BATCH_BYTES
@@ -179,7 +179,7 @@ impl State {
         protocol: MigrationProtocol,
         root: &'a str,
         after: Option<&'a [u8]>,
-    ) -> Box<dyn Iterator<Item = (Key, MigrationRecord)> + 'a> {
+    ) -> Box<dyn Iterator<Item = (Key, MigratedKeyOrZnode)> + 'a> {
         match protocol {
             MigrationProtocol::Etcd => Box::new(self.etcd.records(root, after)),
             MigrationProtocol::ZooKeeper => Box::new(self.zookeeper.records(root, after)),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
-use super::{MigrationProtocol, MigrationRecord, MigrationScope, MigrationTransaction};
+use super::{MigratedKeyOrZnode, MigrationProtocol, MigrationScope, MigrationTransaction};
 use crate::codec::stored;
 use crate::state::declared::TableDeclaration;
 use crate::state::footprint::CollectionFootprint;
@@ -74,7 +74,7 @@ impl State {
         let records = self.zookeeper.records(&scope.root, None);
         for (name, record) in Vec::from_iter(records.filter(|(name, _)| scope.covers(name.as_bytes()))) {
             match record {
-                MigrationRecord::Node(node) if node.kind == ZnodeKind::Persistent => {
+                MigratedKeyOrZnode::Node(node) if node.kind == ZnodeKind::Persistent => {
                     self.save_original(scope, &name, node)
                 }
                 _ => return Err(Refusal::ImportConflict { name }),

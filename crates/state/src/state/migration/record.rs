@@ -12,7 +12,7 @@ use crate::state::table::{Table, TableRow};
 use crate::state::zookeeper::{self, Znode};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MigrationRecord {
+pub enum MigratedKeyOrZnode {
     /// With the TTL of its lease in seconds, or 0 if it has none or that has just ended.
     Key { row: EtcdKeyRow, ttl: u64 },
     /// Its kind and its number of children are not copied.
@@ -25,12 +25,12 @@ pub struct MigrationTransaction {
     /// The revision of the source whose events these are. `None` if they are differences between two states.
     pub revision: Option<u64>,
     /// `None` deletes. A node is created after its parent, and deleted before it.
-    pub updates: Vec<(Key, Option<MigrationRecord>)>,
+    pub updates: Vec<(Key, Option<MigratedKeyOrZnode>)>,
 }
 
 /// A part of a listing. The last one is empty.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct MigrationPage(pub Vec<(Key, MigrationRecord)>);
+pub struct MigrationPage(pub Vec<(Key, MigratedKeyOrZnode)>);
 
 stored!(MigrationPage, "page of records", version 10);
 
@@ -38,11 +38,11 @@ impl MigrationTransaction {
     /// The highest revision or zxid in it.
     pub(in crate::state) fn position(&self) -> u64 {
         let records = self.updates.iter().filter_map(|(_, record)| record.as_ref());
-        records.map(MigrationRecord::position).chain(self.revision).max().unwrap_or_default()
+        records.map(MigratedKeyOrZnode::position).chain(self.revision).max().unwrap_or_default()
     }
 }
 
-impl MigrationRecord {
+impl MigratedKeyOrZnode {
     /// # Errors
     /// No cluster can store it under this name.
     pub fn check(&self, name: &Key) -> Result<(), Refusal> {
@@ -51,16 +51,16 @@ impl MigrationRecord {
 
     pub(super) fn check_by(&self, name: &Key, semantics: Semantics) -> Result<(), Refusal> {
         match self {
-            MigrationRecord::Key { row, ttl } => etcd::check_migrated(name, row, *ttl),
-            MigrationRecord::Node(node) => zookeeper::check_migrated(name, node, semantics),
+            MigratedKeyOrZnode::Key { row, ttl } => etcd::check_migrated(name, row, *ttl),
+            MigratedKeyOrZnode::Node(node) => zookeeper::check_migrated(name, node, semantics),
         }
     }
 
     /// The size of its content.
     pub fn bytes(&self) -> usize {
         match self {
-            MigrationRecord::Key { row, .. } => row.value.len(),
-            MigrationRecord::Node(node) => node.data_length() + node.acl.bytes(),
+            MigratedKeyOrZnode::Key { row, .. } => row.value.len(),
+            MigratedKeyOrZnode::Node(node) => node.data_length() + node.acl.bytes(),
         }
     }
 
@@ -72,26 +72,26 @@ impl MigrationRecord {
             table.footprint() + table.rounding()
         }
         match self {
-            MigrationRecord::Key { row, .. } => of(name, row),
-            MigrationRecord::Node(node) => of(name, node),
+            MigratedKeyOrZnode::Key { row, .. } => of(name, row),
+            MigratedKeyOrZnode::Node(node) => of(name, node),
         }
     }
 
     pub fn lease(&self) -> Option<i64> {
-        if let MigrationRecord::Key { row, .. } = self { Some(row.lease).filter(|lease| *lease != 0) } else { None }
+        if let MigratedKeyOrZnode::Key { row, .. } = self { Some(row.lease).filter(|lease| *lease != 0) } else { None }
     }
 
     pub(super) fn protocol(&self) -> MigrationProtocol {
         match self {
-            MigrationRecord::Key { .. } => MigrationProtocol::Etcd,
-            MigrationRecord::Node(_) => MigrationProtocol::ZooKeeper,
+            MigratedKeyOrZnode::Key { .. } => MigrationProtocol::Etcd,
+            MigratedKeyOrZnode::Node(_) => MigrationProtocol::ZooKeeper,
         }
     }
 
     fn position(&self) -> u64 {
         match self {
-            MigrationRecord::Key { row, .. } => row.mod_revision,
-            MigrationRecord::Node(node) => node.czxid.max(node.mzxid).max(node.pzxid),
+            MigratedKeyOrZnode::Key { row, .. } => row.mod_revision,
+            MigratedKeyOrZnode::Node(node) => node.czxid.max(node.mzxid).max(node.pzxid),
         }
     }
 }

@@ -24,7 +24,7 @@ fn step(importer: Uuid, action: MigrationAction) -> Command {
 /// The event of a put with the lease 7.
 fn event(batch: u64, key: &str, revision: u64) -> MigrationAction {
     let row = EtcdKeyRow { create_revision: 2, mod_revision: revision, version: 1, lease: 7, ..EtcdKeyRow::default() };
-    let updates = vec![(key.into(), Some(MigrationRecord::Key { row, ttl: 5 }))];
+    let updates = vec![(key.into(), Some(MigratedKeyOrZnode::Key { row, ttl: 5 }))];
     let progress = MigrationProgress { position: Some(revision), writes: revision, ephemerals: 0 };
     MigrationAction::Apply {
         batch,

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::limits::{MAX_IMPORTED_ZXID, MAX_MIGRATED_ZNODE};
 use crate::state::formats::Semantics;
-use crate::state::migration::{MigrationProtocol, MigrationRecord, MigrationScope, MigrationTransaction};
+use crate::state::migration::{MigratedKeyOrZnode, MigrationProtocol, MigrationScope, MigrationTransaction};
 use crate::state::refusal::{InvalidZnode, Refusal, Result};
 use crate::state::{CommandExecution, Key, State, WatchSubject};
 
@@ -30,7 +30,7 @@ impl ZooKeeperTree {
         &self,
         root: &str,
         after: Option<&[u8]>,
-    ) -> impl Iterator<Item = (Key, MigrationRecord)> {
+    ) -> impl Iterator<Item = (Key, MigratedKeyOrZnode)> {
         let after = after.and_then(|name| path::key(&String::from_utf8_lossy(name)));
         let top = self.get(root).filter(|_| after.is_none()).map(|node| (root.to_owned(), node));
         let ranges =
@@ -38,7 +38,7 @@ impl ZooKeeperTree {
         let below = ranges.into_iter().flatten().map(|(key, node)| (path::of(key), node));
         top.into_iter()
             .chain(below)
-            .map(|(path, node)| (path.as_str().into(), MigrationRecord::Node(Znode::clone(node))))
+            .map(|(path, node)| (path.as_str().into(), MigratedKeyOrZnode::Node(Znode::clone(node))))
     }
 
     /// `original` gives the node that this cluster had at a path before the migration.
@@ -54,7 +54,7 @@ impl ZooKeeperTree {
             for (name, record) in &transaction.updates {
                 let path = name.to_string();
                 match record {
-                    Some(MigrationRecord::Node(node)) => {
+                    Some(MigratedKeyOrZnode::Node(node)) => {
                         put(writer, scope, &path, node).map_err(|reason| Refusal::ZnodeImport { path, reason })?;
                     }
                     _ => match original(&path) {

@@ -8,7 +8,7 @@ use crate::limits;
 use crate::state::State;
 use crate::state::acl::ANONYMOUS;
 use crate::store::ReadOptions;
-use crate::store::query::FreshView;
+use crate::store::query::ViewWithAge;
 
 impl AuthorizedStore {
     /// What the caller's token allows. In a state that cannot tell yet, that is [`Error::Retry`] and no refusal.
@@ -34,7 +34,7 @@ impl AuthorizedStore {
         &self,
         caller: &Caller,
         options: &ReadOptions,
-    ) -> Result<FreshView, Error> {
+    ) -> Result<ViewWithAge, Error> {
         let mut waits = 0..limits::TOKEN_WAITS;
         loop {
             let fresh = self.0.store.fresh_view(options).await?;

@@ -2,8 +2,8 @@
 //!
 //! A client presents its token only after the handshake. The session must be in the log by then: otherwise a client
 //! that moves on to another server could neither resume it, nor fence off the writes that it has sent (Z1). So a
-//! handshake is proposed before its token is known, "on credit". It counts against a small limit of its address, as a
-//! "debt", until the connection presents a token with a permission.
+//! handshake is proposed before its token is known, "on credit". It counts against a small limit of its address
+//! until the connection presents a token with a permission.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -36,7 +36,8 @@ pub(super) struct UnauthenticatedHandshakes(Mutex<LruCache<Option<IpAddr>, Vec<U
 
 struct UnauthenticatedHandshake {
     session: i64,
-    timer: Uuid,
+    /// Names the session while this connection has it: see [`ZooKeeperSessionRow::timer`].
+    session_generation: Uuid,
     /// Whether the handshake has opened the session.
     is_new: bool,
     /// After this, it counts only while the session belongs to its connection.
@@ -60,19 +61,30 @@ impl UnauthenticatedHandshakes {
         state: &State,
         now: Instant,
     ) -> bool {
-        let mut all = self.0.locked();
-        let mut debts = all.remove(&address).unwrap_or_default();
+        let mut by_address = self.0.locked();
+        let mut handshakes = by_address.remove(&address).unwrap_or_default();
         // A handshake stops counting once its window is over and its connection no longer has the session.
-        debts.retain(|debt| now < debt.until || state.zookeeper().session(debt.timer).is_some());
-        // A stranger at the same address must not make the sessions of others expire.
-        let may_resume = || debts.iter().filter(|debt| debt.session == row.id).count() < ZOOKEEPER_ANONYMOUS_RESUMES;
-        let fits = debts.len() < limits::ZOOKEEPER_ANONYMOUS_HANDSHAKES || (!is_new && may_resume());
-        if fits {
+        handshakes.retain(|handshake| {
+            now < handshake.until || state.zookeeper().session(handshake.session_generation).is_some()
+        });
+        let has_room = handshakes.len() < limits::ZOOKEEPER_ANONYMOUS_HANDSHAKES;
+        // A session may resume a few times above the limit. Otherwise a stranger at the same address could use up the
+        // limit, and make the sessions of others expire.
+        let of_this_session = handshakes.iter().filter(|handshake| handshake.session == row.id);
+        let is_admitted = has_room || (!is_new && of_this_session.count() < ZOOKEEPER_ANONYMOUS_RESUMES);
+        if is_admitted {
             let until = now + ZOOKEEPER_ANONYMOUS_WINDOW;
-            debts.push(UnauthenticatedHandshake { session: row.id, timer: row.timer(), is_new, until });
+            handshakes.push(UnauthenticatedHandshake {
+                session: row.id,
+                session_generation: row.timer(),
+                is_new,
+                until,
+            });
         }
-        all.insert(address, debts, 0);
-        fits
+        // This cache limits only the number of addresses.
+        let weight = 0;
+        by_address.insert(address, handshakes, weight);
+        is_admitted
     }
 }
 
@@ -107,7 +119,7 @@ impl ZooKeeperStore {
         let deadline = world.clock.now() + row.timeout / 6;
         while !self
             .store()
-            .read_local(|state| self.debts.try_add(caller.address(), row, is_new, state, world.clock.now()))
+            .read_local(|state| self.unauthenticated.try_add(caller.address(), row, is_new, state, world.clock.now()))
         {
             if world.clock.now() >= deadline {
                 let reason = "this address has too many sessions without a token: present one that may read a znode";
@@ -121,17 +133,19 @@ impl ZooKeeperStore {
     /// Stops counting the handshakes of a session against their address, if its new caller has a permission.
     pub(super) fn repay(&self, caller: &Caller, session: i64) {
         if self.has_permission(caller)
-            && let Some(debts) = self.debts.0.locked().get(&caller.address())
+            && let Some(handshakes) = self.unauthenticated.0.locked().get(&caller.address())
         {
-            debts.retain(|debt| debt.session != session);
+            handshakes.retain(|handshake| handshake.session != session);
         }
     }
 
     /// Whether the connection with this timer has opened its session, and that handshake still counts against its
     /// address.
     pub(super) fn is_opened_on_credit(&self, caller: &Caller, timer: Uuid) -> bool {
-        let mut all = self.debts.0.locked();
-        all.get(&caller.address()).is_some_and(|debts| debts.iter().any(|debt| debt.is_new && debt.timer == timer))
+        let mut all = self.unauthenticated.0.locked();
+        all.get(&caller.address()).is_some_and(|handshakes| {
+            handshakes.iter().any(|handshake| handshake.is_new && handshake.session_generation == timer)
+        })
     }
 
     /// Whether the caller may read any znode. Nobody can read without a session, so that is the permission to have one.

@@ -43,7 +43,7 @@ pub struct ZooKeeperStore {
     /// One for each worker. Connections are assigned to them in turn, so that workers seldom wait for the same lock.
     tables: Vec<Arc<ZnodeWatchTable>>,
     connections: AtomicUsize,
-    debts: admission::UnauthenticatedHandshakes,
+    unauthenticated: admission::UnauthenticatedHandshakes,
 }
 
 /// Who is at the other end of a connection.
@@ -61,8 +61,13 @@ impl ZooKeeperStore {
         let (renewals, renewing) = LeaseRenewalBatcher::new(store.clone());
         let tables = Vec::from_iter((0..workers.max(1)).map(|_| ZnodeWatchTable::new(store.clone())));
         let following = join_all(tables.iter().cloned().map(ZnodeWatchTable::follow));
-        let this =
-            Arc::new(ZooKeeperStore { authorized, renewals, tables, connections: 0.into(), debts: Default::default() });
+        let this = Arc::new(ZooKeeperStore {
+            authorized,
+            renewals,
+            tables,
+            connections: 0.into(),
+            unauthenticated: Default::default(),
+        });
         (this, async { drop(join(renewing, following).await) })
     }
 

@@ -42,7 +42,7 @@ pub(super) async fn serve(pool: Handle, threads: usize) {
 
 /// A runtime cannot give a task to a certain thread. So each task blocks its thread until all others have one.
 fn on_each_thread(pool: &Handle, threads: usize, wait: Duration, work: fn()) {
-    let rendezvous = Arc::new(TimedBarrier { missing: Mutex::new(threads), is_over: Condvar::new() });
+    let rendezvous = Arc::new(ThreadBarrierWithTimeout { missing: Mutex::new(threads), is_over: Condvar::new() });
     for _ in 0..threads {
         let rendezvous = rendezvous.clone();
         pool.spawn(async move {
@@ -53,12 +53,12 @@ fn on_each_thread(pool: &Handle, threads: usize, wait: Duration, work: fn()) {
 }
 
 /// A barrier with a timeout.
-struct TimedBarrier {
+struct ThreadBarrierWithTimeout {
     missing: Mutex<usize>,
     is_over: Condvar,
 }
 
-impl TimedBarrier {
+impl ThreadBarrierWithTimeout {
     fn wait(&self, max: Duration) {
         let mut missing = self.missing.locked();
         *missing = missing.saturating_sub(1);

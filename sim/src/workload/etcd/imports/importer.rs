@@ -7,8 +7,8 @@ use hyper::Method;
 use quorate::codec;
 use quorate::state::Key;
 use quorate::state::migration::{
-    Migration, MigrationAction, MigrationChange, MigrationPage, MigrationProgress, MigrationProtocol, MigrationRecord,
-    MigrationStatus, MigrationTransaction,
+    MigratedKeyOrZnode, Migration, MigrationAction, MigrationChange, MigrationPage, MigrationProgress,
+    MigrationProtocol, MigrationStatus, MigrationTransaction,
 };
 use uuid::Uuid;
 
@@ -112,7 +112,7 @@ impl Importer {
     }
 
     /// All that the cluster has under the root. It fits into one page.
-    pub async fn records(&self, client: &mut WorkloadClient) -> Result<Vec<(Key, MigrationRecord)>, String> {
+    pub async fn records(&self, client: &mut WorkloadClient) -> Result<Vec<(Key, MigratedKeyOrZnode)>, String> {
         let path = format!("{}/records?root={}", route(self.protocol), self.root);
         let body = send(client, Method::GET, &path, Bytes::new()).await?;
         codec::decode::<MigrationPage>(&body).map(|page| page.0).map_err(|error| error.to_string())

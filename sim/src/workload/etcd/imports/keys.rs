@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate::state::Key;
 use quorate::state::etcd::EtcdKeyRow;
-use quorate::state::migration::{MigrationProtocol, MigrationRecord, MigrationTransaction};
+use quorate::state::migration::{MigratedKeyOrZnode, MigrationProtocol, MigrationTransaction};
 use serde_json::json;
 
 use super::again;
@@ -79,7 +79,7 @@ pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) ->
 }
 
 impl Source {
-    fn commit(&mut self, key: Key, record: Option<MigrationRecord>) {
+    fn commit(&mut self, key: Key, record: Option<MigratedKeyOrZnode>) {
         self.revision += 1;
         self.changes.push(MigrationTransaction { revision: Some(self.revision), updates: vec![(key, record)] });
     }
@@ -93,7 +93,7 @@ impl Source {
             version: 1,
             lease: lease.cast_signed(),
         };
-        self.commit(key, Some(MigrationRecord::Key { row, ttl: if lease == 0 { 0 } else { TTL.as_secs() } }));
+        self.commit(key, Some(MigratedKeyOrZnode::Key { row, ttl: if lease == 0 { 0 } else { TTL.as_secs() } }));
     }
 
     fn expire(&mut self) {
@@ -160,8 +160,10 @@ impl Run {
     async fn check_keys(&self, client: &mut WorkloadClient, importer: &Importer, ending: Ending) {
         let Ok(records) = importer.records(client).await else { return };
         let data = hold(&self.source).data.clone();
-        let is_copied =
-            |record: &MigrationRecord| matches!(record, MigrationRecord::Key { row, .. } if !row.value.is_empty());
+        let is_copied = |record: &MigratedKeyOrZnode| match record {
+            MigratedKeyOrZnode::Key { row, .. } => !row.value.is_empty(),
+            MigratedKeyOrZnode::Node(_) => false,
+        };
         let wrong = match ending {
             Ending::Cutover => records.iter().all(|(key, _)| *key != data).then_some("is cut over without its data"),
             Ending::Cancel => records.iter().any(|(_, it)| is_copied(it)).then_some("is cancelled, and its copy stays"),

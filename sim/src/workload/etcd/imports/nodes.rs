@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate::state::Key;
-use quorate::state::migration::{MigrationProtocol, MigrationRecord, MigrationTransaction};
+use quorate::state::migration::{MigratedKeyOrZnode, MigrationProtocol, MigrationTransaction};
 use quorate::state::zookeeper::{Znode, ZnodeAcl};
 use quorate::zookeeper::client;
 use quorate::zookeeper::wire::{ConnectHandshake, opcode};
@@ -72,14 +72,14 @@ pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) ->
 fn change(root: &str, first: u64, zxid: u64) -> MigrationTransaction {
     let data = Some(Bytes::from(zxid.to_string()).into());
     let node = Znode { data, czxid: first, mzxid: zxid, version: (zxid - first) as i32, ..Znode::default() };
-    let update = |path: &str| (Key::from(path), Some(MigrationRecord::Node(node.clone())));
+    let update = |path: &str| (Key::from(path), Some(MigratedKeyOrZnode::Node(node.clone())));
     MigrationTransaction { revision: Some(zxid), updates: vec![update(root), update(&format!("{root}/copy"))] }
 }
 
 /// The nodes but for one, without the counters that their children change.
-fn contents(records: Vec<(Key, MigrationRecord)>, except: &str) -> Vec<(Key, Znode)> {
-    let content = |(path, record): (Key, MigrationRecord)| match record {
-        MigrationRecord::Node(node) if path != Key::from(except) => {
+fn contents(records: Vec<(Key, MigratedKeyOrZnode)>, except: &str) -> Vec<(Key, Znode)> {
+    let content = |(path, record): (Key, MigratedKeyOrZnode)| match record {
+        MigratedKeyOrZnode::Node(node) if path != Key::from(except) => {
             Some((path, Znode { children: 0, created: 0, pzxid: 0, ..node }))
         }
         _ => None,

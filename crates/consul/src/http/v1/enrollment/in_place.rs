@@ -20,7 +20,7 @@ use crate::http::server_call::no_state;
 use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::enrollment::BookkeepingChange;
+use crate::state::enrollment::EnrollmentBookkeepingChange;
 use crate::state::enrollment::roll::{RebuildKey, RollChange};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::{AclMode, State};
@@ -110,7 +110,7 @@ async fn change(call: ServerCall, body: Body) -> HandlerResult {
 
 async fn disable(call: ServerCall) -> HandlerResult {
     // The state machine decides, because a host may enroll at this moment.
-    call.write(BookkeepingChange::CancelMove.into()).await?;
+    call.write(EnrollmentBookkeepingChange::CancelMove.into()).await?;
     let state = snapshot(&call, &ReadOptions::default()).await?;
     if state.cluster_ca().is_none() {
         return show(&call, &ReadOptions::default()).await;

@@ -35,7 +35,7 @@ use crate::state::enrollment::datacenters::DatacenterChange;
 use crate::state::enrollment::roll::{RollChange, RollRow};
 use crate::state::enrollment::token_labels::datacenter_of_token;
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::enrollment::{BookkeepingChange, EnrollmentChange, HostRow, JoinTokenRow, SecretHash};
+use crate::state::enrollment::{EnrollmentBookkeepingChange, EnrollmentChange, HostRow, JoinTokenRow, SecretHash};
 use crate::state::{Command, CommandReply, State};
 use crate::store::{ReadOptions, Store};
 use crate::tls::cluster_ca;
@@ -182,7 +182,7 @@ async fn create(call: ServerCall, body: Body) -> HandlerResult {
     let command = Command::Enrollment(EnrollmentChange::CreateToken { token: row, now }.into());
     write_without_request_id(&call, command).await?;
     if let Some(datacenter) = datacenter {
-        let label = BookkeepingChange::LabelJoinToken { id: hash.id(), datacenter };
+        let label = EnrollmentBookkeepingChange::LabelJoinToken { id: hash.id(), datacenter };
         write_without_request_id(&call, Command::from(label)).await?;
     }
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))

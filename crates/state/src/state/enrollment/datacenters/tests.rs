@@ -20,7 +20,7 @@ pub(in crate::state) fn command(mark: &str) -> (u8, Command) {
 
 /// The commands that fill the tables of cluster version 12. They come after [`command`].
 pub(in crate::state) fn fork_commands(mark: &str) -> [(u8, Command); 4] {
-    let label = crate::state::enrollment::BookkeepingChange::LabelJoinToken {
+    let label = crate::state::enrollment::EnrollmentBookkeepingChange::LabelJoinToken {
         id: SecretHash(mark.repeat(4).as_bytes().try_into().unwrap()).id(),
         datacenter: mark.into(),
     };

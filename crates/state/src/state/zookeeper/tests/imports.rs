@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::state::migration::{
-    self, MigrationAction, MigrationProgress, MigrationProtocol, MigrationRecord, MigrationTransaction,
+    self, MigratedKeyOrZnode, MigrationAction, MigrationProgress, MigrationProtocol, MigrationTransaction,
 };
 
 impl Cluster {
@@ -24,7 +24,7 @@ impl Cluster {
         )
     }
 
-    fn apply(&mut self, root: &str, batch: u64, paths: &[&str], record: Option<MigrationRecord>) {
+    fn apply(&mut self, root: &str, batch: u64, paths: &[&str], record: Option<MigratedKeyOrZnode>) {
         let updates = paths.iter().map(|path| (Key::from(*path), record.clone())).collect();
         let transactions = vec![MigrationTransaction { revision: None, updates }];
         let progress = MigrationProgress { position: Some(90), ..MigrationProgress::default() };
@@ -39,7 +39,7 @@ impl Cluster {
         let data = Some(Bytes::from("source").into());
         let acl = ZnodeAcl::from(vec![ZnodeAclEntry::everybody(7)]);
         let node = Znode { data, acl, czxid: 80, mzxid: 90, ctime: 1, mtime: 2, version: 3, ..Znode::default() };
-        self.apply(root, 0, paths, Some(MigrationRecord::Node(Znode { aversion: 4, ..node })));
+        self.apply(root, 0, paths, Some(MigratedKeyOrZnode::Node(Znode { aversion: 4, ..node })));
     }
 
     fn cancel(&mut self, root: &str, paths: &[&str]) {
@@ -157,7 +157,7 @@ fn an_import_does_not_begin_on_a_lock_and_its_copy_knows_no_session_of_the_sourc
 
     cluster.begin_import("/a", &[]).unwrap();
     let held = Znode { kind: ZnodeKind::Ephemeral(6), ..Znode::default() };
-    cluster.apply("/a", 0, &["/a"], Some(MigrationRecord::Node(held)));
+    cluster.apply("/a", 0, &["/a"], Some(MigratedKeyOrZnode::Node(held)));
     assert_eq!(cluster.change(ZooKeeperChange::Resume(handshake(6))), ZooKeeperOutcome::Expired);
     assert_eq!(cluster.write(session, create("/a/lock", CreateMode::Ephemeral)), Err(ZooKeeperErrorCode::NoAuth));
 }
