@@ -30,6 +30,10 @@ impl Agent {
     pub fn start(flags: &[&str]) -> Agent {
         let agent = Agent::spawn(flags);
         agent.wait_for_leader();
+        // A session needs its node, which the leader registers a moment after its election.
+        if flags.contains(&"-dev") {
+            wait_until("the node in the catalog", || agent.has_registered_nodes());
+        }
         agent
     }
 
@@ -74,6 +78,12 @@ impl Agent {
     pub fn knows_leader(&self) -> bool {
         request(self.http, "GET", "/v1/status/leader", &[], b"")
             .is_ok_and(|response| response.status == 200 && response.text().contains(':'))
+    }
+
+    /// Judges by the index, which also a client without permissions gets. A refusal is no reason to wait.
+    fn has_registered_nodes(&self) -> bool {
+        request(self.http, "GET", "/v1/catalog/nodes", &[], b"")
+            .is_ok_and(|response| response.status != 200 || response.index() > 1)
     }
 
     pub fn wait_for_leader(&self) {
