@@ -316,6 +316,8 @@ pub(crate) const MIN_QUOTA_MARGIN: u64 = 64 * MIB as u64;
 pub(crate) const TRANSIENT_TABLE_BYTES: u64 = 32 * MIB as u64;
 /// User-facing: The largest value with which a lock can be taken or released when the quota is reached.
 pub const LOCK_VALUE_ABOVE_QUOTA: usize = 4 * KIB;
+/// User-facing: The largest value that a campaign can publish. Each waiting candidate keeps its own in memory.
+pub const MAX_CAMPAIGN_VALUE: usize = KIB;
 
 // --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
 

@@ -27,7 +27,7 @@ pub fn find_instances(
     let own =
         (!query.token.is_empty()).then(|| access.authorizer(state, &query.token, caller.filtered())).transpose()?;
     let authorizer = own.as_ref().unwrap_or(authorizer);
-    let instances = prepared_query::find(state.catalog(), &query.service, source, &mut StdRng::seed_from_u64(seed));
+    let instances = prepared_query::find(state, &query.service, source, &mut StdRng::seed_from_u64(seed));
     Ok(instances.into_iter().filter(|row| authorizer.instance(row)).take(limit).cloned().collect())
 }
 

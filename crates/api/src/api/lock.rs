@@ -50,3 +50,17 @@ pub struct NotGranted {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revoked_session: Option<Uuid>,
 }
+
+/// The response to a request of a campaign.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Campaigned {
+    /// The secret to send as `candidate` in the next request.
+    pub candidate: String,
+    /// The fencing token, if the candidate leads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<u64>,
+    /// If the candidate leads: for how many milliseconds after it has sent the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_ms: Option<u64>,
+}

@@ -22,6 +22,7 @@ use crate::acl::{AccessControl, Authorizer, FilteredByAclFlag};
 use crate::api::query::Query;
 use crate::limits;
 use crate::prepared_query::{self, near};
+use crate::state::campaign::LEADER_TAG;
 use crate::state::catalog::{CheckStatus, Node, ServiceRow};
 use crate::state::{Catalog, State};
 
@@ -214,13 +215,18 @@ impl<'a> RecordSearch<'a> {
         let (service, tag) = asked;
         let (catalog, settings) = (self.context.state.catalog(), self.context.settings);
         let (mut luck, authorizer) = (StdRng::from_rng(&mut self.luck), self.context.authorizer);
-        let rows = catalog.shuffled_instances(service, move |bound| luck.random_range(..bound));
-        let rows = rows.map(|row| &**row).filter(|row| authorizer.instance(row));
+        // A service with an elected leader has no other instance with that tag, so the others need no look.
+        let is_leader_tag = tag.is_some_and(|tag| tag.eq_ignore_ascii_case(LEADER_TAG));
+        let leader = if is_leader_tag { self.context.state.leader_of(service) } else { None };
+        let others =
+            leader.is_none().then(|| catalog.shuffled_instances(service, move |bound| luck.random_range(..bound)));
         let tagged = |row: &&ServiceRow| {
             tag.is_none_or(|tag| row.service.tags.iter().any(|service_tag| service_tag.eq_ignore_ascii_case(tag)))
         };
         let worst = if settings.dns.only_passing { CheckStatus::Passing } else { CheckStatus::Warning };
-        let instances = rows.filter(tagged).filter_map(|row| instance(catalog, row, worst));
+        let rows =
+            leader.map(|row| &**row).into_iter().chain(others.into_iter().flatten().map(|row| &**row).filter(tagged));
+        let instances = rows.filter(|row| authorizer.instance(row)).filter_map(|row| instance(catalog, row, worst));
         // The name of a service in the mesh begins with a zero byte, which the TTL's setting does not have.
         self.instances(name, zone, kind, settings.dns.service_ttl(service.trim_start_matches('\0')), instances)
     }
@@ -242,7 +248,7 @@ impl<'a> RecordSearch<'a> {
         let ttl = prepared_query::ttl(&query.dns).ok().flatten();
         let ttl = ttl.unwrap_or_else(|| settings.dns.service_ttl(&query.service.service));
         self.local |= query.service.near == near::CLIENT;
-        let rows = prepared_query::find(state.catalog(), &query.service, self.source, &mut self.luck);
+        let rows = prepared_query::find(state, &query.service, self.source, &mut self.luck);
         // The query has already decided which checks count.
         let context = self.context;
         // A query with a token of its own finds what that token may see, instead of what the client may.

@@ -84,8 +84,18 @@ pub fn rest(uri: &Uri, route: &str) -> Result<String, HttpError> {
 
 /// Whether a part of a query string contains a token. The name may be percent-encoded.
 pub fn is_token(part: &str) -> bool {
-    let given = part.split_once('=').filter(|(_, secret)| !secret.is_empty());
-    given.is_some_and(|(name, _)| decode(name, true).is_ok_and(|name| *name == *b"token"))
+    gives(part, "token")
+}
+
+/// Whether a part of a query string contains a token or a campaign's candidate.
+pub fn is_secret(part: &str) -> bool {
+    is_token(part) || gives(part, "candidate")
+}
+
+/// Whether a part of a query string gives this parameter a value.
+fn gives(part: &str, parameter: &str) -> bool {
+    let given = part.split_once('=').filter(|(_, value)| !value.is_empty());
+    given.is_some_and(|(name, _)| decode(name, true).is_ok_and(|name| *name == *parameter.as_bytes()))
 }
 
 /// The elements of a header with a list.

@@ -217,8 +217,9 @@ const ENDLESS: [&str; 2] = [stream::ROUTE, monitor::ROUTE];
 
 /// Whether a request is a blocking query, a request for a lock, or a stream.
 fn may_wait(uri: &http::Uri) -> bool {
-    let waits =
-        |part: &str| part != "index=0" && ["index=", "hash=", "session="].iter().any(|name| part.starts_with(name));
+    let waits = |part: &str| {
+        part != "index=0" && ["index=", "hash=", "session=", "candidate="].iter().any(|name| part.starts_with(name))
+    };
     uri.query().is_some_and(|query| query.split('&').any(waits)) || ENDLESS.contains(&uri.path())
 }
 

@@ -385,7 +385,7 @@ fn counter(context: &Opaque<HttpContext>, route_index: usize, waits: bool) -> im
 /// Calls the handler if the client has the declared permissions. A header says if something was left out of the
 /// response.
 async fn run_handler(call: Box<HttpCall>, handler: BoundHandler, body: Body) -> Response {
-    let record = call.context.common.audit(&call.caller, call.head.method.as_str(), || without_token(&call.head.uri));
+    let record = call.context.common.audit(&call.caller, call.head.method.as_str(), || without_secrets(&call.head.uri));
     let admitted = call.admit().await.and_then(|()| call.wait_permit());
     let (account, is_read) = (call.account.clone(), call.route.method == Method::GET);
     // The handler consumes the call, so first take what the response's headers need of it.
@@ -420,10 +420,10 @@ async fn run_handler(call: Box<HttpCall>, handler: BoundHandler, body: Body) -> 
     reply
 }
 
-/// The path and the parameters, for the audit log.
-fn without_token(uri: &Uri) -> String {
+/// The path and the parameters that are no secrets, for the audit log.
+fn without_secrets(uri: &Uri) -> String {
     let query = uri.query().unwrap_or_default().split('&');
-    let query: Vec<&str> = query.filter(|part| !part.is_empty() && !extract::is_token(part)).collect();
+    let query: Vec<&str> = query.filter(|part| !part.is_empty() && !extract::is_secret(part)).collect();
     if query.is_empty() { uri.path().into() } else { format!("{}?{}", uri.path(), query.join("&")) }
 }
 

@@ -51,7 +51,15 @@ pub(super) fn on_command(
         | Command::KvRelease { key, .. }
         | Command::LockQueue { lock: key, .. }
         | Command::LockCallOff { lock: key, .. }
+        | Command::Resign { lock: key, .. }
+        | Command::RecordRun { lock: key, .. }
+        | Command::ForgetRun { lock: key, .. }
         | Command::LockRelease { lock: key, .. } => permissions.demand(AclResource::Key, key.as_bytes(), Write),
+        Command::Campaign(campaign) => {
+            permissions.demand(AclResource::Key, campaign.terms.lock.as_bytes(), Write)?;
+            let instance = campaign.terms.instance.as_ref();
+            instance.map_or(Ok(()), |instance| permissions.demand(AclResource::Service, &instance.service, Write))
+        }
         Command::KvDeleteTree { prefix } => permissions.demand_all(AclResource::Key, prefix.as_bytes(), Write),
         Command::KvFenced { key, verb, .. } => on_key(permissions, key.as_bytes(), verb),
         Command::SessionCreateWithin { session, .. } => {

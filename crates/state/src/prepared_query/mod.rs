@@ -103,21 +103,23 @@ pub fn id(text: &str) -> Option<Uuid> {
 /// The instances that a query finds, in the order in which clients should try them: the nearest first if the query
 /// wants that, the others in random order.
 pub fn find<'a>(
-    catalog: &'a Catalog,
+    state: &'a State,
     query: &Service,
     source: near::QuerySource<'_>,
     luck: &mut StdRng,
 ) -> Vec<&'a Arc<ServiceRow>> {
+    let catalog = state.catalog();
     let name = if query.connect { in_mesh(&query.service) } else { query.service.clone() };
-    let mut instances: Vec<_> = catalog.instances(&name).filter(|row| wanted(catalog, query, row)).collect();
+    let mut instances: Vec<_> = catalog.instances(&name).filter(|row| wanted(state, query, row)).collect();
     instances.shuffle(luck);
     near::sort(catalog, &query.near, source, &mut instances, |row| &row.node_name);
     instances
 }
 
-fn wanted(catalog: &Catalog, requested: &Service, row: &ServiceRow) -> bool {
+fn wanted(state: &State, requested: &Service, row: &ServiceRow) -> bool {
+    let catalog = state.catalog();
     let own = LazyCell::new(|| BTreeSet::from_iter(row.service.tags.iter().map(|own| own.to_lowercase())));
-    let has = |tag: &str| own.contains(&tag.to_lowercase());
+    let has = |tag: &str| own.contains(&tag.to_lowercase()) || state.is_leader_tag_of(row, tag);
     let tagged = |tag: &String| tag.strip_prefix('!').map_or_else(|| has(tag), |unwanted| !has(unwanted));
     let worst = if requested.only_passing { CheckStatus::Passing } else { CheckStatus::Warning };
     let ignored = |id: &String| requested.ignore_check_ids.iter().flatten().any(|ignored| ignored == id);

@@ -128,7 +128,7 @@ fn a_query_finds_the_instances_that_it_asks_for() {
         (json!({"ServiceMeta": {"env": "primary"}}), "a"),
     ] {
         let requested: Service = Service { service: "DB".into(), ..serde_json::from_value(requested).unwrap() };
-        let mut found: Vec<&str> = find(state.catalog(), &requested, from("other"), &mut StdRng::seed_from_u64(1))
+        let mut found: Vec<&str> = find(&state, &requested, from("other"), &mut StdRng::seed_from_u64(1))
             .into_iter()
             .map(|row| &*row.node_name)
             .collect();
@@ -142,7 +142,7 @@ fn what_is_near_comes_first_and_the_others_by_luck() {
     let state = three();
     let requested = Service { service: "db".into(), near: "_agent".into(), ..Service::default() };
     let first = |agent: &str, seed| {
-        find(state.catalog(), &requested, from(agent), &mut StdRng::seed_from_u64(seed))[0].node_name.clone()
+        find(&state, &requested, from(agent), &mut StdRng::seed_from_u64(seed))[0].node_name.clone()
     };
     assert!((0..20).all(|seed| first("B", seed) == "b"));
     let by_luck: std::collections::BTreeSet<String> = (0..20).map(|seed| first("other", seed)).collect();

@@ -87,6 +87,8 @@ impl State {
             | Command::SessionExpire { .. }
             | Command::Deregister { .. }
             | Command::LockRelease { .. }
+            | Command::Resign { .. }
+            | Command::ForgetRun { .. }
             | Command::LockPass => true,
             Command::KvFenced { verb, .. } => verb.deletes(),
             Command::Txn(operations) => operations.iter().all(|it| it.deletes() || it.only_reads()),

@@ -300,6 +300,7 @@ fn is_plain(command: &Command) -> bool {
             | Command::KvRelease { .. }
             | Command::KvFenced { .. }
             | Command::LockQueue { .. }
+            | Command::Campaign(_)
             | Command::SessionCreate { .. }
             | Command::SessionCreateWithin { .. }
             | Command::Etcd(_)

@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::acl::AclChange;
 use super::authority::{AuthorityChange, CaRoot};
 use super::autopilot::AutopilotConfig;
+use super::campaign::{self, Campaign};
 use super::catalog::{Check, Node, Service};
 use super::cluster::ClusterChange;
 use super::config::ConfigChange;
@@ -24,7 +25,7 @@ use super::replica::{ReplicaChange, ReplicatedDataset};
 use super::restore::RestoreStage;
 use super::session::Session;
 use super::txn::{KvVerb, OperationResult, TxnOperation};
-use super::{EntryCaller, IdempotencyKey, Key, LockFence, OLDEST_RUNNING_FORMAT, etcd, zookeeper};
+use super::{EntryCaller, IdempotencyKey, JobRun, Key, LockFence, OLDEST_RUNNING_FORMAT, etcd, zookeeper};
 use crate::coordinate::Coordinate;
 use crate::secret::Secret;
 
@@ -259,6 +260,14 @@ pub enum Command {
     /// Another command with its author, if the objects of this kind still have this index. Otherwise the reply is
     /// [`CommandReply::PermissionsChanged`], so its server checks it again.
     Conditional { kind: super::etag::EditableKind, index: u64, inner: Box<StampedCommand> },
+    /// [`Command::LockQueue`] with a value to publish, for a service instance, or without an end of the wait (G7).
+    Campaign(Box<Campaign>),
+    /// Ends a candidate, and passes its lock on at once.
+    Resign { lock: Key, session: Uuid },
+    /// Records the successful run of a job, if the lock is held with the run's fence (G8).
+    RecordRun { lock: Key, run: Box<JobRun> },
+    /// Forgets the run of a job, if it has this fence.
+    ForgetRun { lock: Key, fence: u64 },
 }
 
 impl From<FolderChange> for Command {
@@ -278,6 +287,9 @@ impl Command {
     pub fn first_version(&self) -> u8 {
         match self {
             Command::Fenced { .. } => LockFence::FIRST_VERSION,
+            Command::Campaign(_) | Command::Resign { .. } | Command::RecordRun { .. } | Command::ForgetRun { .. } => {
+                campaign::FIRST_VERSION
+            }
             Command::Conditional { .. } => super::etag::FIRST_VERSION,
             Command::Cluster(ClusterChange::ChooseLockDelay(_)) => super::RestoreDelay::FIRST_VERSION,
             Command::Cluster(ClusterChange::BeginTimeline { .. } | ClusterChange::LiftFences { .. }) => {

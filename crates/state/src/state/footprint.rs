@@ -21,6 +21,7 @@ pub(super) const fn row_overhead(table: u8) -> u64 {
         id::ETCD_KEYS | id::DRAFT_KEYS => 170,
         id::KV => 180,
         id::VERSIONS => 240,
+        id::CANDIDACIES => 400,
         id::REVOKED_HOLDS | id::RULES | id::QUERIES | id::AUTH_METHODS | id::USERS => 280,
         id::POLICIES | id::ROLES | id::BINDING_RULES | id::DRAFTS | id::RULE_CHANGES => 350,
         id::SESSIONS | id::TOKENS => 440,

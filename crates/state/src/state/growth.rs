@@ -25,6 +25,7 @@ impl State {
             Command::KvSet { .. }
             | Command::KvAcquire { .. }
             | Command::LockQueue { .. }
+            | Command::Campaign(_)
             | Command::SessionCreate { .. }
             | Command::SessionCreateWithin { .. }
             | Command::Register(_)
@@ -63,8 +64,12 @@ impl State {
             | Command::Deregister { .. }
             | Command::LockCallOff { .. }
             | Command::LockRelease { .. }
+            | Command::Resign { .. }
+            | Command::ForgetRun { .. }
             | Command::LockPass
             | Command::QueryDelete { .. } => false,
+            // A job that has run must be able to say so, or it runs again.
+            Command::RecordRun { .. } => false,
             // Settings, and one small row for each node.
             Command::KeepRoot(_)
             | Command::InstallRoot { .. }

@@ -279,10 +279,19 @@ impl KvTable {
         Ok(true)
     }
 
-    /// Gives a free lock to a session. The value stays. If the key does not exist, it is created with an empty value.
-    pub(super) fn grant(&mut self, key: &Key, session: Uuid, step: &mut CommandExecution<'_>) -> Result<u64> {
+    /// Gives a free lock to a session. Without a new value, the old one stays, and a missing key gets an empty one.
+    pub(super) fn grant(
+        &mut self,
+        key: &Key,
+        session: Uuid,
+        value: Option<Bytes>,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<u64> {
         step.grant(key)?;
         let mut row = KvRow::next_locked(self.rows.get(key.as_bytes()), step);
+        if let Some(value) = value {
+            row.value = value;
+        }
         row.lock_index += 1;
         row.holder = Some(LockHolder { session, fence: step.revision });
         self.put(key, row, step);
@@ -418,6 +427,9 @@ impl KvTable {
             KeyChangeTracking::changed(&mut self.tracking, key, Some(&row), step);
         }
         self.history.note(step.revision, key.clone(), before, Some(row));
+        if old != new {
+            step.holder_changes.extend([old, new].into_iter().flatten().map(|holder| holder.session));
+        }
         if old.is_some() && new.is_none() {
             step.free(key);
         } else if old != new {

@@ -12,7 +12,7 @@ use super::catalog::{Check, CheckStatus, Node, node_key};
 use super::migration::MigratedKeyOrZnode;
 use super::restore::RestoreStage;
 use super::session::SERF_HEALTH;
-use super::txn::TxnOperation;
+use super::txn::{KvVerb, TxnOperation};
 use super::{Command, Key, SessionStatus, State, WatchSubject, etcd, zookeeper};
 
 /// The leases of one state that the commands after it may end. All calls must pass that state.
@@ -37,13 +37,17 @@ impl LeaseEnds {
         match subject {
             _ if self.all || self.ids.contains(&id) => false,
             WatchSubject::Session => state.sessions.get(id).is_some_and(|row| {
-                let node = node_key(&row.session.node);
+                // A session that campaigns for an instance also depends on the node of that instance.
+                let instance_node = state.campaign_instance(id).map(|instance| node_key(&instance.node));
+                let mut nodes = [node_key(&row.session.node)].into_iter().chain(instance_node);
                 let needs_checks = match state.session_status(id) {
-                    SessionStatus::Renewable(_) => row.session.checks().any(|check| check != SERF_HEALTH),
+                    SessionStatus::Renewable(_) => {
+                        row.session.checks().any(|check| check != SERF_HEALTH) || state.campaign_instance(id).is_some()
+                    }
                     SessionStatus::Endless => true,
                     SessionStatus::Gone | SessionStatus::Condemned(_) => return false,
                 };
-                !(self.nodes.contains(&node) || (needs_checks && self.checks.contains(&node)))
+                !nodes.any(|node| self.nodes.contains(&node) || (needs_checks && self.checks.contains(&node)))
                     && self.breaches.spare(state, id)
             }),
             WatchSubject::EtcdLease => {
@@ -64,6 +68,10 @@ impl LeaseEnds {
         self.breaches.add(&command, expires);
         match &*command {
             Command::SessionDestroy { id } | Command::SessionExpire { id, .. } => self.ids.extend([*id]),
+            // After a campaign, more can end the session than this state shows.
+            Command::Campaign(campaign) => self.ids.extend([campaign.session]),
+            Command::Resign { session, .. } => self.ids.extend([*session]),
+            Command::LockRelease { session, .. } | Command::KvRelease { session, .. } => self.release(state, *session),
             Command::Txn(operations) => operations.iter().for_each(|operation| self.add_operation(state, operation)),
             Command::Register(all) => {
                 self.put_node(state, &all.node);
@@ -83,13 +91,13 @@ impl LeaseEnds {
             | Command::KvDelete { .. }
             | Command::KvDeleteTree { .. }
             | Command::KvAcquire { .. }
-            | Command::KvRelease { .. }
             | Command::KvFenced { .. }
             | Command::SessionCreate { .. }
             | Command::SessionCreateWithin { .. }
             | Command::LockQueue { .. }
             | Command::LockCallOff { .. }
-            | Command::LockRelease { .. }
+            | Command::RecordRun { .. }
+            | Command::ForgetRun { .. }
             | Command::LockPass
             | Command::KeepHistory(_)
             | Command::KeepRoot(_)
@@ -111,10 +119,18 @@ impl LeaseEnds {
         }
     }
 
+    /// Notes a release in the name of a session, which ends a candidate.
+    fn release(&mut self, state: &State, session: Uuid) {
+        if state.is_candidate(session) {
+            self.ids.insert(session);
+        }
+    }
+
     fn add_operation(&mut self, state: &State, operation: &TxnOperation) {
         match operation {
             _ if operation.only_reads() => {}
             TxnOperation::SessionDelete(id) => self.ids.extend([*id]),
+            TxnOperation::Kv { verb: KvVerb::Unlock { session, .. }, .. } => self.release(state, *session),
             TxnOperation::Node { node, .. } if operation.deletes() => self.replace_node(state, node),
             TxnOperation::Node { node, .. } => self.put_node(state, node),
             TxnOperation::Service { node, .. } | TxnOperation::Check { node, .. } if operation.deletes() => {

@@ -16,6 +16,7 @@ mod bounds;
 mod breaches;
 mod builder;
 mod caller;
+pub mod campaign;
 mod capacity;
 pub mod catalog;
 mod ceiling;
@@ -40,6 +41,7 @@ mod growth;
 pub mod history;
 pub mod index;
 mod invariants;
+mod jobs;
 mod key;
 mod kv;
 mod lease_ends;
@@ -111,6 +113,7 @@ pub use digest::StateDigest;
 pub use fence::LockFence;
 pub use formats::{EncodedResponse, GROWN, OLDEST_RUNNING_FORMAT, STATE_FORMAT};
 pub use history::{KeyChange, KeyHistory};
+pub use jobs::JobRun;
 pub use key::Key;
 pub use kv::{KvRow, KvTable, LockHolder};
 pub use lease_ends::LeaseEnds;
@@ -137,6 +140,8 @@ pub struct State {
     delays: LockDelayTable,
     queues: LockQueues,
     revoked: Arc<revoked::RevokedHolds>,
+    candidacies: Arc<campaign::CandidacyTable>,
+    job_runs: Arc<table::Table<JobRun>>,
     catalog: Catalog,
     departed: Arc<departed::DepartedServices>,
     acl: AclTables,
@@ -197,6 +202,8 @@ struct CommandExecution<'a> {
     granted: BTreeSet<Key>,
     /// Locks that this command freed, and that the next waiter has not got yet.
     freed: BTreeSet<Key>,
+    /// The sessions that this command has given a lock, or whose lock it has released.
+    holder_changes: Vec<Uuid>,
     /// The writes that may have taken a lock or a semaphore's slot from its holder. `State::revoke_broken` handles
     /// them.
     broken: revoked::HoldEndingWrites,
@@ -222,6 +229,7 @@ impl<'a> CommandExecution<'a> {
             changed: false,
             granted: BTreeSet::new(),
             freed: BTreeSet::new(),
+            holder_changes: Vec::new(),
             broken: revoked::HoldEndingWrites::default(),
             touched,
             touched_nodes: BTreeSet::new(),
@@ -250,6 +258,7 @@ impl<'a> CommandExecution<'a> {
         self.touched_nodes.clear();
         self.granted.clear();
         self.freed.clear();
+        self.holder_changes.clear();
         self.broken = revoked::HoldEndingWrites::default();
         self.under_review = None;
         self.displaced.clear();
@@ -350,7 +359,9 @@ impl State {
     /// clone every write would have to copy the tree nodes that it changes.
     fn conclude(&mut self, dispatched: Result<CommandReply>, step: &mut CommandExecution<'_>) -> Result<CommandReply> {
         self.revoke_broken(step);
+        self.end_released_candidates(step);
         self.hand_over_or_defer(step);
+        self.touch_leaders(step);
         self.bound_tombstones();
         self.bound_etcd_history();
         self.evict_to_ceiling();
@@ -416,7 +427,11 @@ impl State {
                 }
                 self.write_key(key, verb, step)?
             }
-            Command::LockQueue { lock, session, wait } => return self.queue_for(lock, *session, *wait, step),
+            Command::LockQueue { lock, session, wait } => return self.queue_for(lock, *session, Some(*wait), step),
+            Command::Campaign(campaign) => return self.campaign(campaign, step),
+            Command::Resign { lock, session } => self.resign(lock, *session, step)?,
+            Command::RecordRun { lock, run } => return self.record_run(lock, run, step),
+            Command::ForgetRun { lock, fence } => self.forget_run(lock, *fence, step),
             Command::LockCallOff { lock, session, request_revision } => {
                 self.call_off(lock, *session, *request_revision, step)
             }

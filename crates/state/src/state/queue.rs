@@ -27,6 +27,9 @@ const DUE_WAITERS: usize = 256;
 /// How often the leader writes an entry while all locks are delayed.
 const RECOVERY_TICK: Duration = Duration::from_secs(1);
 
+/// The end of a candidate's wait.
+const NEVER: LogTime = LogTime(u64::MAX);
+
 /// A session that waits. The key of the row contains its position, which is the revision at which it came.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockWaiter {
@@ -157,18 +160,18 @@ fn lock_of(key: &Key) -> Key {
 }
 
 impl State {
-    /// Gives a session the lock, or a position in its queue. A session that asks again keeps its position. Without a
-    /// wait the session gets no position.
+    /// Gives a session the lock, or a position in its queue. A session that asks again keeps its position. With a
+    /// wait of zero the session gets no position, and without a wait it stays for as long as it lives.
     pub(super) fn queue_for(
         &mut self,
         lock: &Key,
         session: Uuid,
-        wait: Duration,
+        wait: Option<Duration>,
         step: &mut CommandExecution<'_>,
     ) -> Result<CommandReply> {
         super::kv::check_key(lock)?;
         self.check_lockable(lock)?;
-        if wait > MAX_LOCK_WAIT {
+        if let Some(wait) = wait.filter(|wait| *wait > MAX_LOCK_WAIT) {
             return Err(Refusal::LockWaitTooLong { wait });
         }
         self.existing(session)?;
@@ -183,7 +186,7 @@ impl State {
         if holder.is_none() && self.may_take(lock, session, step) {
             return Ok(CommandReply::Granted { fence: self.give(lock, session, step)? });
         }
-        if wait.is_zero() {
+        if wait == Some(Duration::ZERO) {
             return Ok(CommandReply::Done(false));
         }
         probe!(self.queues.position_of(lock, session).is_some(), "a waiter for a lock asks again, and keeps its place");
@@ -197,7 +200,7 @@ impl State {
         };
         self.queues.put(
             row_key(lock, position),
-            LockWaiter { session, until: step.time + wait, request_revision: step.revision },
+            LockWaiter { session, until: wait.map_or(NEVER, |wait| step.time + wait), request_revision: step.revision },
         );
         step.touch(WatchSubject::Lock, lock.clone());
         // The lock may be free by now, for a session that came earlier. Or only its delay runs.
@@ -293,15 +296,16 @@ impl State {
     /// Gives a free lock to the first waiter, or parks it until its lock-delay ends. If the grant would create a key
     /// that its folder's rule could refuse, all waits end instead (C3, C4).
     fn hand_over(&mut self, lock: &Key, step: &mut CommandExecution<'_>) -> Result<()> {
-        if self.is_taken(lock) {
+        if self.is_taken(lock) || !self.queues.waited_for(lock) {
             return Ok(());
         }
-        let Some(session) = self.queues.of(lock).next().map(|(_, first)| first.session) else { return Ok(()) };
         if let Some(until) = self.delays.until(lock).filter(|until| *until > step.time) {
             self.queues.parked.insert((until, lock.clone()));
             return Ok(());
         }
-        if self.kv.get(lock.as_bytes()).is_none() && self.checks_creation(lock) {
+        let Some(session) = self.first_fit_waiter(lock, step) else { return Ok(()) };
+        let creates_empty_key = self.kv.get(lock.as_bytes()).is_none() && self.published_value(lock, session).is_none();
+        if creates_empty_key && self.checks_creation(lock) {
             let waiters = Vec::from_iter(self.queues.of(lock).map(|(position, _)| row_key(lock, position)));
             waiters.iter().for_each(|key| self.leave(key, step));
             return Ok(());
@@ -309,9 +313,21 @@ impl State {
         self.give(lock, session, step).map(drop)
     }
 
+    /// Removes the waiters at the front of a queue that may not get the lock now, and returns the first that may.
+    fn first_fit_waiter(&mut self, lock: &Key, step: &mut CommandExecution<'_>) -> Option<Uuid> {
+        loop {
+            let (position, session) = self.queues.of(lock).next().map(|(position, first)| (position, first.session))?;
+            if self.may_be_granted(lock, session) {
+                return Some(session);
+            }
+            probe!("a waiter that is unfit to lead loses its place");
+            self.leave(&row_key(lock, position), step);
+        }
+    }
+
     /// Gives a lock to a session and returns the fence.
     fn give(&mut self, lock: &Key, session: Uuid, step: &mut CommandExecution<'_>) -> Result<u64> {
-        let fence = self.kv.grant(lock, session, step)?;
+        let fence = self.kv.grant(lock, session, self.published_value(lock, session).cloned(), step)?;
         self.granted(lock, session, step);
         Ok(fence)
     }
@@ -341,7 +357,8 @@ impl State {
 
     /// When the next [`Command::LockPass`](super::Command::LockPass) has something to do.
     pub fn next_due(&self) -> Option<LogTime> {
-        let ends = [&self.queues.by_end, &self.queues.parked].map(|set| set.get_min().map(|(until, _)| *until));
+        let ends = [&self.queues.by_end, &self.queues.parked]
+            .map(|set| set.get_min().map(|(until, _)| *until).filter(|until| *until != NEVER));
         // Log time advances only with entries. While all locks or ZooKeeper's sessions are delayed, a regular entry
         // keeps the remaining time up to date, for operators and for the next leader.
         let is_delayed = self.delays.all() > Some(self.log_time) || self.delays_zookeeper();

@@ -172,6 +172,11 @@ impl State {
         let mut named = session.checks().filter(|check| *check != SERF_HEALTH);
         match () {
             () if session.ttl.is_zero() => SessionStatus::Endless,
+            () if self.campaign_instance(id).is_some_and(|instance| !self.is_fit_to_lead(instance)) => {
+                SessionStatus::Condemned(session.life())
+            }
+            // A candidate may send each request to another agent.
+            () if self.is_candidate(id) => SessionStatus::Renewable(session.life()),
             // The node of a session from another datacenter is only the server that responded, so its loss does not
             // count.
             () if self.sessions.owners.is_remote(id) && named.clone().next().is_none() => {
@@ -278,6 +283,7 @@ impl State {
         let Some(row) = self.sessions.remove(id) else { return };
         step.touch(WatchSubject::Session, key_of(id));
         step.touch(WatchSubject::NodeSessions, node_key(&row.session.node));
+        self.end_campaign(id, step);
         self.leave_all(id, step);
         self.end_queries(id, step);
         let Session { behavior, lock_delay, .. } = row.session;

@@ -137,6 +137,8 @@ pub(super) mod id {
     /// The original of a fork, and the cluster to which this one yields.
     pub const RIVALRY: u8 = 103;
     pub const DEPARTED_SERVICES: u8 = 104;
+    pub const CANDIDACIES: u8 = 105;
+    pub const JOB_RUNS: u8 = 106;
 }
 
 pub(super) trait TableRow: Stored + Eq {

@@ -673,6 +673,8 @@ pub(super) static TABLES: &[&dyn DeclaredTable] = &[
     &super::timeline::TIMELINES,
     &super::rivalry::RIVALRY,
     &super::departed::DEPARTED_SERVICES,
+    &super::campaign::CANDIDACIES,
+    &super::jobs::JOB_RUNS,
 ];
 
 /// The tables of the catalog share their indexes.

@@ -62,6 +62,12 @@ impl WorkEstimator<'_> {
             | Command::KvAcquire { key, value, .. }
             | Command::KvRelease { key, value, .. } => self.write(key, value),
             Command::LockQueue { .. } | Command::LockRelease { .. } | Command::LockPass => self.keys(1),
+            // The first campaign for a service looks at the tags of all its instances.
+            Command::Campaign(campaign) => {
+                let instance = campaign.terms.instance.as_ref();
+                self.keys(1) + instance.map_or(0, |instance| self.state.catalog.instance_count(&instance.service))
+            }
+            Command::Resign { session, .. } => self.session(*session),
             Command::KvDelete { key, .. } => self.verb(key, &KvVerb::Delete),
             Command::KvDeleteTree { prefix } => self.verb(prefix, &KvVerb::DeleteTree),
             Command::KvFenced { key, verb, .. } => self.verb(key, verb),
@@ -108,6 +114,8 @@ impl WorkEstimator<'_> {
             Command::SessionCreate { .. }
             | Command::SessionCreateWithin { .. }
             | Command::LockCallOff { .. }
+            | Command::RecordRun { .. }
+            | Command::ForgetRun { .. }
             | Command::KeepRoot(_)
             | Command::InstallRoot { .. }
             | Command::Authority(_)

@@ -14,9 +14,30 @@ use super::watch::WatchScope;
 use super::{Store, WriteError};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::state::campaign::{Campaign, CampaignInstance, CampaignTerms};
 use crate::state::refusal::Refusal;
 use crate::state::{Command, CommandReply, Key, WatchSubject, WriteOrigin};
 use crate::world::FaultPoint;
+
+/// A session that wants a lock.
+#[derive(Clone)]
+pub(crate) struct LockRequest {
+    pub lock: Key,
+    pub session: Uuid,
+    /// The instance that leads its service while the session holds the lock.
+    pub instance: Option<CampaignInstance>,
+}
+
+impl LockRequest {
+    pub fn command(&self, wait: Duration) -> Command {
+        let LockRequest { lock, session, instance } = self.clone();
+        if instance.is_none() {
+            return Command::LockQueue { lock, session, wait };
+        }
+        let terms = CampaignTerms { lock, value: None, instance };
+        Command::Campaign(Campaign { session, terms, wait: Some(wait) }.into())
+    }
+}
 
 impl Store {
     /// Waits in the queue of a lock, and returns the fence. Returns `None` if the session has not got the lock when the
@@ -32,8 +53,7 @@ impl Store {
     pub(crate) async fn acquire_lock(
         &self,
         origin: impl Into<WriteOrigin>,
-        lock: Key,
-        session: Uuid,
+        request: LockRequest,
         wait: Option<Duration>,
         stopping: impl Future<Output = ()>,
     ) -> Result<Option<u64>, WriteError<Error>> {
@@ -42,7 +62,7 @@ impl Store {
         // Join in a task that continues if the request is dropped. Only the reply to the entry yields the guard that
         // leaves the queue again.
         let (store, origin) = (self.clone(), origin.into());
-        let response = self.inner.world.spawn(async move { store.join(origin, lock, session, wait).await }).await;
+        let response = self.inner.world.spawn(async move { store.join(origin, request, wait).await }).await;
         let mut line =
             match response.unwrap_or_else(|_| Err(Error::Unknown("this server has stopped".into()).into()))? {
                 AcquireOutcome::Held(fence) => return Ok(Some(fence)),
@@ -82,11 +102,11 @@ impl Store {
     async fn join(
         self,
         origin: WriteOrigin,
-        lock: Key,
-        session: Uuid,
+        request: LockRequest,
         wait: Duration,
     ) -> Result<AcquireOutcome, WriteError<Error>> {
-        let response = self.submit(origin, Command::LockQueue { lock: lock.clone(), session, wait }).await?;
+        let response = self.submit(origin, request.command(wait)).await?;
+        let LockRequest { lock, session, .. } = request;
         match response.reply.map_err(WriteError::Refused)? {
             CommandReply::Granted { fence } => Ok(AcquireOutcome::Held(fence)),
             CommandReply::Done(_) => Ok(AcquireOutcome::Refused),

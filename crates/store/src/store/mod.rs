@@ -46,7 +46,8 @@ use crate::world::World;
 pub use crate::leader::ServerHealthEntry;
 pub use crate::raft::RaftServerInfo;
 pub use authorized::{
-    AccessError, AuthorizedStore, AuthorizedStream, Caller, CallerGroup, ConfirmWithLeader, WriteOptions,
+    AccessError, AuthorizedStore, AuthorizedStream, Caller, CallerGroup, CampaignOutcome, CampaignRequest,
+    ConfirmWithLeader, WriteOptions,
 };
 pub use query::{ReadConsistency, ReadOptions, ReadResponse, ReadResult};
 pub use restore::BackupSource;

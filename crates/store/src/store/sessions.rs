@@ -89,14 +89,18 @@ impl Store {
 
     fn checked_ttl(&self, new: &NewSession) -> Result<Duration> {
         let Some(ttl) = new.parsed_ttl().map_err(Error::Request)? else { return Ok(Duration::ZERO) };
+        self.check_ttl(ttl, &new.ttl).map(|()| ttl)
+    }
+
+    /// Refuses a TTL outside the operator's bounds. `written` is how the client has given it.
+    pub(super) fn check_ttl(&self, ttl: Duration, written: &dyn std::fmt::Display) -> Result<()> {
         let (min, max) = (self.inner.settings.session_ttl_min, limits::MAX_SESSION_TTL);
         if ttl < min || ttl > max {
             return Err(Error::Request(format!(
-                "{INVALID_SESSION_TTL} '{}', must be between [{min:?}={max:?}]",
-                new.ttl
+                "{INVALID_SESSION_TTL} '{written}', must be between [{min:?}={max:?}]"
             )));
         }
-        Ok(ttl)
+        Ok(())
     }
 
     /// Renews a session. Returns `None` if it does not exist or cannot be renewed.

@@ -19,10 +19,15 @@ impl HttpError {
             // These are final. After a 500, the clients of locks would try again.
             Refusal::ReviewRequired { .. }
             | Refusal::LockHasTwin { .. }
+            | Refusal::CampaignChanged
+            | Refusal::CampaignNeedsExactSession
+            | Refusal::ServiceHasOtherLock { .. }
+            | Refusal::LeaderTagConflict { .. }
             | Refusal::LockWithoutValue { .. }
             | Refusal::ReadOnlyCopy { dataset: ReplicatedDataset::Prefix(_), .. } => HttpError::bad_request(text),
+            Refusal::InstanceCannotLead { .. } => HttpError::new(StatusCode::CONFLICT, text),
             Refusal::NotPublisher { .. } => HttpError::new(StatusCode::FORBIDDEN, text),
-            Refusal::TxnReadsTooMuch { .. } | Refusal::CopiesTooMuch { .. } => {
+            Refusal::CampaignValueTooLarge { .. } | Refusal::TxnReadsTooMuch { .. } | Refusal::CopiesTooMuch { .. } => {
                 HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text)
             }
             Refusal::AclNameTaken { name, what: Entity::Policy, .. } => {

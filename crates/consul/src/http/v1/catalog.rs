@@ -220,7 +220,7 @@ async fn listed(call: &ServerCall, name: String) -> HandlerResult {
     let filter = call.filter::<CatalogInstance>().await?;
     let instances = move |state: &State, authorizer: &Authorizer, part: RowSelection<'_>| {
         let (catalog, mut visible) = (state.catalog(), RowAuthorizer::new(authorizer));
-        let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && visible.instance(row));
+        let rows = part.instances(catalog, &name).filter(|row| wanted.has(state, row) && visible.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
         let catalog = catalog.clone();
         LazyJson::filter_list(rows.cloned(), move |row| to_api::catalog_service(&catalog, row))
@@ -355,9 +355,11 @@ impl InstanceFilter {
     }
 
     /// Whether an instance is selected.
-    pub fn has(&self, catalog: &Catalog, row: &ServiceRow) -> bool {
-        let tagged = |tag: &String| row.service.tags.iter().any(|service_tag| service_tag.to_lowercase() == *tag);
-        self.tags.iter().all(tagged) && self.has_node(catalog, &row.node_name)
+    pub fn has(&self, state: &State, row: &ServiceRow) -> bool {
+        let tagged = |tag: &String| {
+            row.service.tags.iter().any(|own| own.to_lowercase() == *tag) || state.is_leader_tag_of(row, tag)
+        };
+        self.tags.iter().all(tagged) && self.has_node(state.catalog(), &row.node_name)
     }
 
     /// The selected nodes, by name.

@@ -108,7 +108,7 @@ pub async fn checks(call: ServerCall) -> HandlerResult {
     let table = ListSource::Instances(name.clone());
     let checks = move |state: &State, authorizer: &Authorizer, part: RowSelection<'_>| {
         let (catalog, mut visible) = (state.catalog(), RowAuthorizer::new(authorizer));
-        let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && visible.instance(row));
+        let rows = part.instances(catalog, &name).filter(|row| wanted.has(state, row) && visible.instance(row));
         let service_checks = rows.flat_map(|row| catalog.own_checks(&row.node_name, &row.service.id));
         LazyJson::rows(
             near.sorted(catalog, service_checks.filter(|row| filter.wants(row)), |row| &row.node_name),
@@ -148,7 +148,7 @@ async fn instances(call: &ServerCall, name: String) -> HandlerResult {
                     .all(|row| row.check.status == CheckStatus::Passing)
         };
         let rows =
-            part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && well(row) && visible.instance(row));
+            part.instances(catalog, &name).filter(|row| wanted.has(state, row) && well(row) && visible.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
         service_entries(catalog, rows.cloned())
     };

@@ -5,16 +5,18 @@
 
 use std::time::Duration;
 
+use axum::body::Body;
 use http::{Method, StatusCode};
 use uuid::Uuid;
 
+use super::campaign;
 use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::duration::GoDuration;
 use crate::api::json;
 use crate::api::lock::{Granted, Lock, NotGranted, Waiting};
 use crate::api::phrase;
 use crate::http::extract::{self, QueryParams};
-use crate::http::parameters::{FRESH, SESSION, WAIT, duration, number};
+use crate::http::parameters::{FRESH, QueryParameterSpec, SESSION, WAIT, duration, number, text};
 use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply::{self, HttpError};
 use crate::http::{HandlerResult, HttpCall, ServerCall};
@@ -36,24 +38,38 @@ pub static ROUTES: &[HttpRoute] = &[
     HttpRoute {
         method: Method::PUT,
         path: "/v1/lock/{*key}",
-        docs: "Acquires a lock, waiting in a first-come, first-served queue.",
-        parameters: &[&[SESSION, duration("wait", "How long to wait in the queue.")]],
-        body: RequestBodyKind::Nothing,
-        needs: &[Permission::Key(AccessLevel::Write), Permission::Session(AccessLevel::Write)],
+        docs: "Campaigns for a lock with `ttl`, or acquires it for a `session`, waiting in a first-come, first-served queue.",
+        parameters: &[&[
+            duration("ttl", "Campaigns: how long the candidate lives after each request."),
+            CANDIDATE,
+            text("service", "The id of an instance at this agent, which has the tag `leader` while it holds the lock."),
+            SESSION,
+            duration("wait", "How long a session waits in the queue."),
+        ]],
+        body: RequestBodyKind::Bytes(
+            "The value that a campaign publishes when it gets the lock. Without one, the key keeps its value.",
+        ),
+        needs: &[Permission::Key(AccessLevel::Write)],
         by: ServedBy::Server,
-        handler: Handler::Server(|call, _| boxed(put(call))),
+        handler: Handler::Server(|call, body| boxed(put(call, body))),
     },
     HttpRoute {
         method: Method::DELETE,
         path: "/v1/lock/{*key}",
-        docs: "Releases a lock and keeps its value.",
-        parameters: &[&[SESSION, number("fence", "Releases the lock only if it is held with this fencing token.")]],
+        docs: "Ends a `candidate`, or releases the lock of a `session`, and keeps the lock's value.",
+        parameters: &[&[
+            CANDIDATE,
+            SESSION,
+            number("fence", "Releases the lock only if it is held with this fencing token."),
+        ]],
         body: RequestBodyKind::Nothing,
-        needs: &[Permission::Key(AccessLevel::Write), Permission::Session(AccessLevel::Write)],
+        needs: &[Permission::Key(AccessLevel::Write)],
         by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
 ];
+
+const CANDIDATE: QueryParameterSpec = text("candidate", "The `Candidate` of the campaign's last response.");
 
 /// The beginning of the path. The rest is the key.
 const ROUTE: &str = "/v1/lock/";
@@ -77,13 +93,17 @@ pub async fn get(call: ServerCall) -> HandlerResult {
 }
 
 /// `PUT /v1/lock/:key`
-pub async fn put(call: ServerCall) -> HandlerResult {
+pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
     let query = &call.query;
     let style = call.style();
     let key = named(&call)?;
+    if query.has("ttl") || query.has("candidate") {
+        return campaign::campaign(&call, key, body).await;
+    }
     let session = session(query)?;
     let wait = wait(query)?;
-    let fence = call.writer()?.lock(key.clone(), session, wait).await.map_err(not_granted)?;
+    let service = campaign::service(&call)?;
+    let fence = call.writer()?.lock(key.clone(), session, wait, service.as_deref()).await.map_err(not_granted)?;
     let headers = http::HeaderMap::new();
     if let Some(fence) = fence {
         let granted = json::to_vec(&Granted { fence, index: fence }, style);
@@ -108,6 +128,9 @@ pub async fn put(call: ServerCall) -> HandlerResult {
 pub async fn delete(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     let key = named(&call)?;
+    if query.has("candidate") {
+        return campaign::resign(&call, key).await;
+    }
     let (session, fence) = (session(query)?, query.number("fence")?);
     super::kv::done(call.write(Command::LockRelease { lock: key, session, fence }).await?)
 }

@@ -5,6 +5,7 @@ pub(super) mod activity;
 pub(super) mod agent;
 pub(super) mod authority;
 pub(super) mod autopilot;
+mod campaign;
 pub(super) mod catalog;
 pub(super) mod cluster;
 pub(super) mod config;

@@ -115,17 +115,19 @@ pub async fn create(call: ServerCall, body: Body) -> HandlerResult {
         quota = Some(SessionQuota::remote(call.caller.datacenter(), quota));
     }
     let alive = call.writer()?.create_session(new, quota).await.map_err(not_created)?;
-    let alive = alive.ok_or_else(|| {
-        let text = "Too many sessions of this client (limits.sessions_per_client): destroy one, or wait until one ends";
-        HttpError::new(StatusCode::TOO_MANY_REQUESTS, text)
-    })?;
+    let alive = alive.ok_or_else(too_many_sessions)?;
     let created = Created { id: alive.id };
     Ok(reply::json(&call.head.headers, reply::leased(alive.lease), json::to_vec(&created, style)))
 }
 
+pub(super) fn too_many_sessions() -> HttpError {
+    let text = "Too many sessions of this client (limits.sessions_per_client): destroy one, or wait until one ends";
+    HttpError::new(StatusCode::TOO_MANY_REQUESTS, text)
+}
+
 /// The client's limit, if the operator has set one. Every host has the loopback addresses, so the programs that use
 /// them count under the name of their agent.
-fn quota(call: &HttpCall) -> Option<SessionQuota> {
+pub(super) fn quota(call: &HttpCall) -> Option<SessionQuota> {
     let sessions = call.context.config.sessions_per_client?;
     let address = call.caller.address().filter(|address| !address.is_loopback());
     Some(SessionQuota {

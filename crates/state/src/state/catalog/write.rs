@@ -146,6 +146,7 @@ impl State {
             return Err(Refusal::TagsNeedUpgrade);
         }
         service.check_limits()?;
+        self.check_leader_tag(service)?;
         let node = self.registered(node)?;
         self.forget_service(&node, &service.id);
         let key = inner_key(&node, &service.id);
@@ -300,7 +301,14 @@ impl State {
         step.touch(WatchSubject::Check, inner_key(node, id));
         if service_id.is_empty() {
             self.touch_instances(&node_key(node), step);
-        } else if let Some(row) = self.catalog.service(node, service_id) {
+        } else {
+            self.touch_service(node, service_id, step);
+        }
+    }
+
+    /// Wakes the reads of one instance, if it exists.
+    pub(in crate::state) fn touch_service(&self, node: &str, id: &str, step: &mut CommandExecution<'_>) {
+        if let Some(row) = self.catalog.service(node, id) {
             touch_instance(row, step);
         }
     }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::{AppliedRule, FolderChange, FolderRuleTable, KeyEdit, ValueFormat};
+use crate::state::campaign::CampaignTerms;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::session::SessionBehavior;
 use crate::state::txn::{KvVerb, TxnOperation};
@@ -46,6 +47,11 @@ impl Command {
                 [KeyWrite::Set(key, value), KeyWrite::Lock(key, *session)].into_iter().for_each(visit);
             }
             Command::LockQueue { lock, session, .. } => visit(KeyWrite::Lock(lock, *session)),
+            Command::Campaign(campaign) => {
+                let CampaignTerms { lock, value, .. } = &campaign.terms;
+                value.iter().for_each(|value| visit(KeyWrite::Set(lock, value)));
+                visit(KeyWrite::Lock(lock, campaign.session));
+            }
             Command::KvDelete { key, .. } => visit(KeyWrite::Delete(key)),
             Command::KvDeleteTree { prefix } => visit(KeyWrite::DeleteTree(prefix)),
             Command::KvFenced { key, verb, .. } => verb_writes(key, verb, visit),
@@ -62,6 +68,15 @@ impl Command {
                 _ => {}
             },
             _ => {}
+        }
+    }
+
+    /// The lock that this command requests without a value. Its grant creates a missing key with an empty one.
+    pub fn lock_without_value(&self) -> Option<&Key> {
+        match self {
+            Command::LockQueue { lock, .. } => Some(lock),
+            Command::Campaign(campaign) if campaign.terms.value.is_none() => Some(&campaign.terms.lock),
+            _ => None,
         }
     }
 
@@ -136,7 +151,7 @@ impl State {
             }
         });
         later?;
-        if let Command::LockQueue { lock, .. } = command {
+        if let Some(lock) = command.lock_without_value() {
             self.check_empty_value(lock)?;
         }
         self.all_or_nothing(step, |state, step| {
@@ -177,7 +192,7 @@ impl State {
     }
 
     /// Refuses a key whose rule demands a review.
-    pub(super) fn check_unreviewed(&self, key: &Key) -> Result<()> {
+    pub(in crate::state) fn check_unreviewed(&self, key: &Key) -> Result<()> {
         let Some(prefix) = self.rules().review_of(key.as_bytes()) else { return Ok(()) };
         Err(Refusal::ReviewRequired { prefix: prefix.clone(), key: key.clone() })
     }

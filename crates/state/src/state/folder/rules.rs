@@ -454,6 +454,7 @@ impl State {
             self.folders_mut().uploads = Default::default();
         }
         self.folders_mut().uploads.drop_under(bytes);
+        self.invalidate_campaign_values(prefix);
         step.touch(WatchSubject::Revoked, rule_key(bytes));
         step.touch(WatchSubject::Folder, prefix.clone());
         Ok(())

@@ -113,7 +113,9 @@ impl State {
                 | Command::Deregister { .. }
                 | Command::Replica { .. }
         );
-        ends_keys && !self.rules().is_empty()
+        // The successor may publish a value.
+        let passes_lock = matches!(command, Command::LockRelease { .. } | Command::Resign { .. });
+        (ends_keys || (passes_lock && !self.candidacies.is_empty())) && !self.rules().is_empty()
     }
 
     /// Executes a wrapped command with its author's stamp. If the wrapper has an expiry and the write succeeds, the key

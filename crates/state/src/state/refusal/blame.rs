@@ -64,6 +64,8 @@ impl State {
             | RequestIdOfAnotherToken | ClusterLockDelayTooLong | ClusterYields => RefusalBlame::Client,
             EmptyKey | KeyTooLong { .. } | ValueTooLarge { .. } | VerbNotFenceable
             | LockedTwice { .. } | LockWaitTooLong { .. } | LockHasTwin { .. } => RefusalBlame::Client,
+            CampaignChanged | CampaignNeedsExactSession | CampaignValueTooLarge { .. } | InstanceCannotLead { .. }
+            | ServiceHasOtherLock { .. } | LeaderTagConflict { .. } => RefusalBlame::Client,
             SessionNotFound { .. } | SessionEnded { .. } | SessionIdTaken { .. }
             | NodeNotFound { .. } | SessionCheckNotFound { .. } | SessionCheckCritical { .. }
             | SessionTtlTooLong { .. } | SessionLockDelayTooLong { .. } | TooManySessionChecks

@@ -11,13 +11,14 @@ use super::declare::refusals;
 use super::{DecodeDiagnostic, Entity, FailedOperation, Field, InvalidEtcdKey, InvalidZnode, Unmet};
 use crate::api::intention::InvalidSources;
 use crate::limits::{
-    DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_ACL_LINKS, MAX_CHECK_OUTPUT, MAX_CONFIG_ENTRY, MAX_DRAFTS, MAX_ETCD_TTL,
-    MAX_ETCD_URL, MAX_EXPIRY, MAX_IMPORTED_ZXID, MAX_KEY, MAX_LOCK_DELAY, MAX_LOCK_WAIT, MAX_MESH, MAX_MESSAGE,
-    MAX_META_KEY, MAX_META_VALUE, MAX_MIGRATION_BYTES, MAX_MIGRATIONS, MAX_NAME, MAX_PAIRS, MAX_PREPARED_QUERY,
-    MAX_RECOVERY_DELAY, MAX_REPLICAS, MAX_REPORT_ERROR, MAX_REPORTS, MAX_RESTORE, MAX_RETIRED_ROOTS, MAX_REVISION,
-    MAX_ROLE_BYTES, MAX_ROLE_PERMISSIONS, MAX_ROOT, MAX_RULES, MAX_SCHEMA, MAX_SECRET, MAX_SESSION_CHECKS,
-    MAX_SESSION_TTL, MAX_TAG_BYTES, MAX_TAGS, MAX_TXN_OPERATIONS, MAX_TXN_RESULTS, MAX_VALUE_CEILING, MAX_VERSIONS,
-    MAX_WAITERS, MAX_ZOOKEEPER_TIMEOUT, OPEN_REQUESTS, REPORTS_PER_CLIENT, VERSIONS_AT_ONCE,
+    DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_ACL_LINKS, MAX_CAMPAIGN_VALUE, MAX_CHECK_OUTPUT, MAX_CONFIG_ENTRY, MAX_DRAFTS,
+    MAX_ETCD_TTL, MAX_ETCD_URL, MAX_EXPIRY, MAX_IMPORTED_ZXID, MAX_KEY, MAX_LOCK_DELAY, MAX_LOCK_WAIT, MAX_MESH,
+    MAX_MESSAGE, MAX_META_KEY, MAX_META_VALUE, MAX_MIGRATION_BYTES, MAX_MIGRATIONS, MAX_NAME, MAX_PAIRS,
+    MAX_PREPARED_QUERY, MAX_RECOVERY_DELAY, MAX_REPLICAS, MAX_REPORT_ERROR, MAX_REPORTS, MAX_RESTORE,
+    MAX_RETIRED_ROOTS, MAX_REVISION, MAX_ROLE_BYTES, MAX_ROLE_PERMISSIONS, MAX_ROOT, MAX_RULES, MAX_SCHEMA, MAX_SECRET,
+    MAX_SESSION_CHECKS, MAX_SESSION_TTL, MAX_TAG_BYTES, MAX_TAGS, MAX_TXN_OPERATIONS, MAX_TXN_RESULTS,
+    MAX_VALUE_CEILING, MAX_VERSIONS, MAX_WAITERS, MAX_ZOOKEEPER_TIMEOUT, OPEN_REQUESTS, REPORTS_PER_CLIENT,
+    VERSIONS_AT_ONCE,
 };
 use crate::state::etcd::InvalidTxn;
 use crate::state::folder::{INVALID_VALUE, REVIEW_REQUIRED};
@@ -54,6 +55,18 @@ refusals! {
     13 LockedTwice { key: Key } => "key \"{key}\" cannot be locked twice in one transaction: its fence would not rise";
     14 LockWaitTooLong { wait: Duration } => "the wait of {wait:?} is above {MAX_LOCK_WAIT:?}";
     15 TooManyWaiters => "{MAX_WAITERS} sessions wait for locks already: try again later";
+    254 CampaignChanged =>
+        "this candidate campaigns with another TTL, value or service: send the same in every request, or resign first";
+    255 CampaignNeedsExactSession => "only a session with a TTL and ?exact can campaign: create such a session";
+    256 CampaignValueTooLarge { len: usize } =>
+        "the value of a campaign has {len} bytes, and may have {MAX_CAMPAIGN_VALUE}: write it with the fence instead";
+    257 InstanceCannotLead { id: String } =>
+        "the instance {id:?} is unhealthy, or not registered at this agent: it can campaign when it passes its checks";
+    258 ServiceHasOtherLock { service: String, key: Key } =>
+        "the lock {key:?} elects the leader of the service {service:?}: use that key, or end its candidates first";
+    259 LeaderTagConflict { service: String } =>
+        "the service {service:?} cannot have both an elected leader and instances with their own tag \"leader\": remove \
+         that tag from its registrations, or end its candidates";
     252 LockHasTwin { key: Key, twin: Key } =>
         "others use the lock \"{twin}\", which \"{key}\" would not exclude: all must lock the same key. The command \
          quorate lock NAME locks the key NAME/.lock";

@@ -291,6 +291,7 @@ impl State {
             | Command::KvDelete { key, .. }
             | Command::KvAcquire { key, .. }
             | Command::LockQueue { lock: key, .. } => replicas.of_key(key, false),
+            Command::Campaign(campaign) => replicas.of_key(&campaign.terms.lock, false),
             Command::KvDeleteTree { prefix } => replicas.of_key(prefix, true),
             Command::KvFenced { key, verb, .. } => replicas.of_key(key, *verb == KvVerb::DeleteTree),
             Command::Txn(operations) => operations.iter().find_map(|operation| match operation {

@@ -10,6 +10,7 @@
 
 mod anti_entropy;
 mod caller;
+mod campaign;
 mod denials;
 mod folder;
 mod group;
@@ -38,6 +39,7 @@ use crate::state::acl::ANONYMOUS;
 use crate::sync::Mutex;
 
 pub use caller::{Caller, ConfirmWithLeader};
+pub use campaign::{CampaignOutcome, CampaignRequest};
 pub use denials::DenialReporter;
 pub use group::CallerGroup;
 pub use stream::AuthorizedStream;

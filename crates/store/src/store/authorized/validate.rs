@@ -231,7 +231,7 @@ fn written_values(state: &State, command: &Command) -> Vec<(Key, Bytes)> {
     command.key_writes(&mut |write| match write {
         KeyWrite::Set(key, value) => add_if_checked(state, key, value, &mut values),
         // Queueing for a lock creates a missing key with an empty value.
-        KeyWrite::Lock(key, _) if matches!(command, Command::LockQueue { .. }) => {
+        KeyWrite::Lock(key, _) if command.lock_without_value().is_some() => {
             if state.kv().get(key.as_bytes()).is_none() {
                 add_if_checked(state, key, &Bytes::new(), &mut values);
             }

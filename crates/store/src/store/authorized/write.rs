@@ -20,6 +20,7 @@ use crate::state::{
     Command, CommandReply, IdempotencyKey, Key, LockFence, Session, SessionQuota, State, WatchSubject, WriteOrigin,
     etcd,
 };
+use crate::store::lock::LockRequest;
 use crate::store::{LiveSession, ReadOptions, WriteError, unlogged};
 use crate::world::{FaultPoint, World};
 
@@ -32,16 +33,16 @@ const REAUTHORIZE_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct PermittedCommand {
     /// The accessor id of the token that allows it.
-    token: Option<Uuid>,
+    pub token: Option<Uuid>,
     /// The index of the permissions that allow it.
-    permissions_index: Option<u64>,
+    pub permissions_index: Option<u64>,
     /// The state that responds to the command, if it may not enter the log.
     unlogged: Option<Box<State>>,
 }
 
 /// One attempt of a write, authorized and validated.
-struct WriteAttempt {
-    origin: WriteOrigin,
+pub(super) struct WriteAttempt {
+    pub origin: WriteOrigin,
     /// The annotated form that takes the place of the command.
     annotated: Option<Command>,
     /// See [`PermittedCommand::unlogged`]. Locks and new sessions always need a permission, so they ignore it.
@@ -119,17 +120,24 @@ impl<'a> AuthorizedWriter<'a> {
     }
 
     /// `Store::acquire_lock`, if the caller may write the key. If the server stops, the session stays in the queue.
+    /// `service` is the id of an instance at the caller's agent, which leads its service while the session holds the lock.
     ///
     /// # Errors
-    /// The permission is missing, or as that function.
-    pub async fn lock(&self, lock: Key, session: Uuid, wait: Option<Duration>) -> Result<Option<u64>, WriteError> {
+    /// A permission is missing, or as that function.
+    pub async fn lock(
+        &self,
+        lock: Key,
+        session: Uuid,
+        wait: Option<Duration>,
+        service: Option<&str>,
+    ) -> Result<Option<u64>, WriteError> {
         debug_assert!(self.fence.is_none(), "G3: a request for a lock would drop its fence");
+        let request = LockRequest { instance: self.instance(&lock, service).await?, lock, session };
         // This command is only authorized and validated. `acquire_lock` writes the real one.
-        let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
+        let command = request.command(Duration::ZERO);
         let (store, stopping) = (self.store.unchecked(), &self.store.0.stopping);
-        let queue = |WriteAttempt { origin, .. }| {
-            store.acquire_lock(origin, lock.clone(), session, wait, stopped(stopping.clone()))
-        };
+        let queue =
+            |WriteAttempt { origin, .. }| store.acquire_lock(origin, request.clone(), wait, stopped(stopping.clone()));
         self.authorize_and_submit(&command, false, queue).await
     }
 
@@ -156,7 +164,7 @@ impl<'a> AuthorizedWriter<'a> {
 
     /// Authorizes and validates a command, and has `submit` write it. All three steps are repeated
     /// if the caller's permissions, or the rules of its keys, have changed in between.
-    async fn authorize_and_submit<T, F: Future<Output = Result<T, WriteError<Error>>>>(
+    pub(super) async fn authorize_and_submit<T, F: Future<Output = Result<T, WriteError<Error>>>>(
         &self,
         command: &Command,
         newest: bool,
