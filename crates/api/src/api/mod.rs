@@ -27,6 +27,7 @@ pub mod folder;
 pub mod glob;
 pub mod host;
 pub mod intention;
+pub mod job;
 #[doc(hidden)]
 pub mod join_token;
 pub mod json;

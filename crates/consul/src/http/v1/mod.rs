@@ -19,6 +19,7 @@ pub(super) mod folder;
 pub(super) mod health;
 pub(super) mod host;
 pub(super) mod intentions;
+pub(super) mod job;
 pub(super) mod keyring;
 pub(super) mod kv;
 pub(super) mod leaf;
