@@ -18,7 +18,7 @@ use uuid::Uuid;
 use crate::api::duration::GoDuration;
 use crate::api::query::{Dns, Query, Service};
 use crate::state::catalog::{CheckStatus, ServiceRow, in_mesh};
-use crate::state::{self, Catalog, PreparedQueryRow, State};
+use crate::state::{self, PreparedQueryRow, State};
 
 /// Checks a query, and turns it into its stored form.
 ///
