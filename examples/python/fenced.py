@@ -1,15 +1,14 @@
-"""A lock with a fencing token, over quorate's HTTP API. docs/guides/locks.md explains the steps."""
+"""A lock with a deadline and a fencing token. It follows the loop of docs/reference/campaigns.md."""
 
 import json
 import os
 import ssl
+import sys
 import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
-from http import HTTPStatus
-from http.client import HTTPException, HTTPMessage
+from http.client import HTTPException
 from urllib.error import HTTPError
 from urllib.parse import quote
 from urllib.request import Request, urlopen
@@ -25,89 +24,68 @@ def now() -> float:
     return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
-def request(method: str, path: str, body: str = "", timeout: float = 60) -> tuple[bytes, HTTPMessage]:
-    headers = {"X-Consul-Token": os.environ.get("CONSUL_HTTP_TOKEN", "")}
-    call = Request(f"{AGENT}/v1/{path}", body.encode(), headers, method=method)
-    with urlopen(call, timeout=timeout, context=TLS) as response:
-        return response.read(), response.headers
+def request(method: str, path: str, body: str = "") -> str:
+    call = Request(f"{AGENT}/v1/{path}", body.encode(), {"X-Consul-Token": os.environ.get("CONSUL_HTTP_TOKEN", "")}, method=method)
+    try:
+        with urlopen(call, timeout=TTL_SECONDS / 2, context=TLS) as response:
+            return str(response.read(), "utf-8")
+    except HTTPError as error:
+        error.msg = error.read().decode(errors="replace")
+        raise
 
 
 def get(key: str) -> str | None:
     try:
-        return request("GET", f"kv/{quote(key)}?raw")[0].decode()
+        return request("GET", f"kv/{quote(key)}?raw")
     except HTTPError as error:
-        if error.code != HTTPStatus.NOT_FOUND:
+        if error.code != 404:
             raise
         return None
 
 
-class Session:
-    """A session that a thread renews until `close`, or until its lease has ended."""
+class Lock:
+    """One term as the holder. Its fence never changes."""
 
-    def __init__(self) -> None:
-        self._deadline = 0.0
-        self._ended = threading.Event()
-        settings = {"TTL": f"{TTL_SECONDS}s", "LockDelay": "0s", "NodeChecks": []}
-        self.id: str = json.loads(self._lease("session/create?exact", json.dumps(settings)))["ID"]
-        threading.Thread(target=self._renew, daemon=True).start()
+    def __init__(self, key: str) -> None:
+        self.key, self.fence, self.deadline, self._candidate = key, 0, 0.0, ""
+        self._elected, self._ended = threading.Event(), threading.Event()
+        self.session = self  # for `lock.session.is_alive()`
 
     def is_alive(self) -> bool:
-        return not self._ended.is_set() and now() < self._deadline
-
-    def close(self) -> None:
-        self._ended.set()
-        # If this fails, the session expires after its TTL.
-        with suppress(OSError, HTTPException):
-            request("PUT", f"session/destroy/{self.id}", timeout=TTL_SECONDS)
-
-    def _lease(self, path: str, body: str = "") -> bytes:
-        # The lease counts from before the request, because the response can be delayed.
-        sent = now()
-        response, headers = request("PUT", path, body, timeout=TTL_SECONDS / 3)
-        self._deadline = sent + int(headers["X-Quorate-Lease-Ms"]) / 1000
-        return response
-
-    def _renew(self) -> None:
-        pause = TTL_SECONDS / 3
-        while not self._ended.wait(pause) and self.is_alive():
-            try:
-                self._lease(f"session/renew/{self.id}")
-                pause = TTL_SECONDS / 3
-            except (OSError, HTTPException) as error:
-                if isinstance(error, HTTPError) and error.code == HTTPStatus.NOT_FOUND:
-                    self._ended.set()
-                pause = 0.5
-
-
-@dataclass
-class Lock:
-    key: str
-    fence: int
-    session: Session
+        """Work that carries no fence must check this before each short step."""
+        return not self._ended.is_set() and now() < self.deadline
 
     def put(self, key: str, value: str) -> None:
         """Raises an HTTPError with status 409 if the lock is lost."""
         request("PUT", f"kv/{quote(key)}?lock={quote(self.key)}&fence={self.fence}", value)
 
-
-def acquire(key: str, session: Session) -> Lock:
-    while True:
-        try:
-            response, _ = request("PUT", f"lock/{quote(key)}?session={session.id}&wait=30s")
-            return Lock(key, json.loads(response)["Fence"], session)
-        except HTTPError as error:
-            if error.code not in (HTTPStatus.LOCKED, HTTPStatus.GATEWAY_TIMEOUT):
-                raise
+    def _campaign(self) -> None:
+        due = now()
+        while not self._ended.wait(due - now()):
+            sent = now()  # The lease counts from here, because the response can be delayed.
+            try:
+                reply = json.loads(request("PUT", f"lock/{quote(self.key)}?ttl={TTL_SECONDS}s&candidate={self._candidate}"))
+            except (OSError, HTTPException, ValueError) as error:
+                print(f"campaign for {self.key}: {error}", file=sys.stderr)
+                due = now() + TTL_SECONDS / 10
+                continue
+            self._candidate, deadline = reply["Candidate"], sent + reply.get("LeaseMs", 0) / 1000
+            if self.fence and reply.get("Fence") != self.fence:
+                self._ended.set()
+            elif now() < deadline:
+                self.fence, self.deadline, due = reply["Fence"], deadline, sent + TTL_SECONDS / 3
+                self._elected.set()
 
 
 @contextmanager
 def lock(key: str) -> Iterator[Lock]:
-    """Waits for the lock, and releases it at the end of the block."""
-    session = Session()
+    """Waits for the lock, and resigns at the end of the block."""
+    term = Lock(key)
     try:
-        yield acquire(key, session)
+        threading.Thread(target=term._campaign, daemon=True).start()
+        term._elected.wait()
+        yield term
     finally:
-        session.close()
-        # Only a release passes the lock on before the lease ends. It also covers a grant whose response was lost.
-        with suppress(OSError, HTTPException):
-            request("DELETE", f"lock/{quote(key)}?session={session.id}", timeout=TTL_SECONDS)
+        term._ended.set()
+        with suppress(OSError, HTTPException):  # If this fails, the lock passes on after the TTL.
+            request("DELETE", f"lock/{quote(key)}?candidate={term._candidate}")

@@ -1,4 +1,4 @@
-// Package fenced is a lock with a fencing token, over quorate's HTTP API. docs/guides/locks.md explains the steps.
+// Package fenced is a lock with a deadline and a fencing token. It follows the loop of docs/reference/campaigns.md.
 package fenced
 
 import (
@@ -10,18 +10,100 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
+	"math"
 	"net/http"
 	"net/url"
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const ttl = 15 * time.Second
 
-// ErrLeaseEnded is the cause of a context whose session could not be renewed.
+// ErrLeaseEnded is the cause of a context whose term has ended.
 var ErrLeaseEnded = errors.New("the lease has ended")
+
+// Lock is one term as the holder.
+type Lock struct {
+	Key      string
+	Fence    uint64
+	deadline *atomic.Value
+}
+
+// Deadline is the present end of the lease. After a pause of the process, it can pass just before the context ends.
+func (l Lock) Deadline() time.Time { return l.deadline.Load().(time.Time) }
+
+// WithLock waits for a lock, calls work, and resigns. The context of work ends with the term.
+func WithLock(ctx context.Context, key string, work func(context.Context, Lock) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	elected, candidate := make(chan Lock, 1), make(chan string, 1)
+	go func() { candidate <- campaign(ctx, key, elected, func() { stop(ErrLeaseEnded) }) }()
+	defer func() {
+		stop(nil)
+		// If this fails, the lock passes on after the TTL.
+		request(context.WithoutCancel(ctx), "DELETE", "lock/"+url.PathEscape(key)+"?candidate="+<-candidate, "")
+	}()
+	select {
+	case lock := <-elected:
+		return work(ctx, lock)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// campaign repeats the request until ctx ends. Its timer calls expire at the deadline, even while a request hangs.
+func campaign(ctx context.Context, key string, elected chan<- Lock, expire func()) (candidate string) {
+	lock, timer := Lock{key, 0, new(atomic.Value)}, time.AfterFunc(math.MaxInt64, expire)
+	defer timer.Stop()
+	for due := time.Now(); ; {
+		select {
+		case <-ctx.Done():
+			return candidate
+		case <-time.After(time.Until(due)):
+		}
+		var reply struct {
+			Candidate      string
+			Fence, LeaseMs uint64
+		}
+		sent := time.Now() // The lease counts from here, because the response can be delayed.
+		body, err := request(ctx, "PUT", fmt.Sprintf("lock/%s?ttl=%s&candidate=%s", url.PathEscape(key), ttl, candidate), "")
+		if err = cmp.Or(err, json.Unmarshal(body, &reply)); err != nil {
+			if due = time.Now().Add(ttl / 10); ctx.Err() == nil {
+				log.Printf("campaign for %s: %v", key, err)
+			}
+			continue
+		}
+		candidate = reply.Candidate
+		if lock.Fence != 0 && reply.Fence != lock.Fence {
+			expire()
+		} else if deadline := sent.Add(time.Duration(reply.LeaseMs) * time.Millisecond); time.Now().Before(deadline) {
+			lock.deadline.Store(deadline)
+			timer.Reset(time.Until(deadline))
+			if due = sent.Add(ttl / 3); lock.Fence == 0 {
+				lock.Fence = reply.Fence
+				elected <- lock
+			}
+		}
+	}
+}
+
+// Put writes a key. It fails with status 409 if the lock is lost.
+func (l Lock) Put(ctx context.Context, key, value string) error {
+	_, err := request(ctx, "PUT", fmt.Sprintf("kv/%s?lock=%s&fence=%d", url.PathEscape(key), url.QueryEscape(l.Key), l.Fence), value)
+	return err
+}
+
+// Get reads a key. A missing key is empty.
+func Get(ctx context.Context, key string) (string, error) {
+	value, err := request(ctx, "GET", "kv/"+url.PathEscape(key)+"?raw", "")
+	if status, _ := errors.AsType[StatusError](err); status.Code == http.StatusNotFound {
+		return "", nil
+	}
+	return string(value), err
+}
 
 // StatusError is a response with a status other than 200.
 type StatusError struct {
@@ -31,140 +113,40 @@ type StatusError struct {
 
 func (e StatusError) Error() string { return fmt.Sprintf("status %d: %s", e.Code, e.Body) }
 
-// Lock is one grant of a lock.
-type Lock struct {
-	Key   string
-	Fence uint64
-}
-
-// Put writes a key. It fails with status 409 if the lock is lost.
-func (l Lock) Put(ctx context.Context, key, value string) error {
-	path := fmt.Sprintf("kv/%s?lock=%s&fence=%d", url.PathEscape(key), url.QueryEscape(l.Key), l.Fence)
-	_, _, err := request(ctx, "PUT", path, value)
-	return err
-}
-
-// Get reads a key. A missing key is empty.
-func Get(ctx context.Context, key string) (string, error) {
-	value, _, err := request(ctx, "GET", "kv/"+url.PathEscape(key)+"?raw", "")
-	if hasStatus(err, http.StatusNotFound) {
-		return "", nil
-	}
-	return string(value), err
-}
-
-// WithLock waits for a lock, calls work, and releases the lock. The context of work ends with the lease.
-func WithLock(ctx context.Context, key string, work func(context.Context, Lock) error) error {
-	settings := fmt.Sprintf(`{"TTL": %q, "LockDelay": "0s", "NodeChecks": []}`, ttl)
-	body, deadline, err := lease(ctx, "session/create?exact", settings)
-	if err != nil {
-		return err
-	}
-	var session struct{ ID string }
-	if err := json.Unmarshal(body, &session); err != nil {
-		return err
-	}
-	// Only the release passes the lock on before the lease ends. It comes last, so that no grant can follow it.
-	defer request(context.WithoutCancel(ctx), "DELETE", "lock/"+url.PathEscape(key)+"?session="+session.ID, "")
-	defer request(context.WithoutCancel(ctx), "PUT", "session/destroy/"+session.ID, "")
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	go renew(ctx, session.ID, deadline, func() { cancel(ErrLeaseEnded) })
-
-	for {
-		body, _, err := request(ctx, "PUT", "lock/"+url.PathEscape(key)+"?wait=30s&session="+session.ID, "")
-		if hasStatus(err, http.StatusLocked) || hasStatus(err, http.StatusGatewayTimeout) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		lock := Lock{Key: key}
-		if err := json.Unmarshal(body, &lock); err != nil {
-			return err
-		}
-		return work(ctx, lock)
-	}
-}
-
-// renew keeps a session alive. Its timer calls expire at the deadline, even while a renewal hangs.
-func renew(ctx context.Context, session string, deadline time.Time, expire func()) {
-	timer := time.AfterFunc(time.Until(deadline), expire)
-	defer timer.Stop()
-	for pause := ttl / 3; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
-		switch _, deadline, err := lease(ctx, "session/renew/"+session, ""); {
-		case err == nil:
-			timer.Reset(time.Until(deadline))
-			pause = ttl / 3
-		case hasStatus(err, http.StatusNotFound):
-			expire()
-		default:
-			pause = time.Second / 2
-		}
-	}
-}
-
-// lease creates or renews a session. The lease counts from before the request, because the response can be delayed.
-func lease(ctx context.Context, path, body string) ([]byte, time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, ttl/3)
-	defer cancel()
-	sent := time.Now()
-	response, header, err := request(ctx, "PUT", path, body)
-	if err != nil {
-		return nil, sent, err
-	}
-	length, err := time.ParseDuration(header.Get("X-Quorate-Lease-Ms") + "ms")
-	return response, sent.Add(length), err
-}
-
-// httpClient trusts the CA in the file CONSUL_CACERT, or else those of the system.
-var httpClient = sync.OnceValues(func() (*http.Client, error) {
+// transport trusts the CA in the file CONSUL_CACERT, or else those of the system. Unlike the errors of an http.Client, its
+// errors do not show the URL, which has the secret candidate.
+var transport = sync.OnceValues(func() (*http.Transport, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	if file := os.Getenv("CONSUL_CACERT"); file != "" {
-		ca, err := os.ReadFile(file)
-		if err != nil {
-			return nil, err
-		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(ca) {
-			return nil, fmt.Errorf("%s has no certificate", file)
+		if ca, err := os.ReadFile(file); !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(ca) {
+			return nil, cmp.Or(err, fmt.Errorf("%s has no certificate", file))
 		}
 	}
-	return &http.Client{Transport: transport, Timeout: time.Minute}, nil
+	return transport, nil
 })
 
-func request(ctx context.Context, method, path, body string) ([]byte, http.Header, error) {
+func request(ctx context.Context, method, path, body string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, ttl/2)
+	defer cancel()
 	agent := cmp.Or(os.Getenv("CONSUL_HTTP_ADDR"), "127.0.0.1:8500")
 	if !strings.Contains(agent, "://") {
 		agent = "http://" + agent
 	}
 	req, err := http.NewRequestWithContext(ctx, method, agent+"/v1/"+path, strings.NewReader(body))
-	if err != nil {
-		return nil, nil, err
+	transport, errCA := transport()
+	if err = cmp.Or(err, errCA); err != nil {
+		return nil, err
 	}
 	req.Header.Set("X-Consul-Token", os.Getenv("CONSUL_HTTP_TOKEN"))
-	client, err := httpClient()
+	response, err := transport.RoundTrip(req)
 	if err != nil {
-		return nil, nil, err
-	}
-	response, err := client.Do(req)
-	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	defer response.Body.Close()
 	content, err := io.ReadAll(response.Body)
 	if response.StatusCode != http.StatusOK {
-		return nil, nil, StatusError{response.StatusCode, string(content)}
+		return nil, StatusError{response.StatusCode, string(content)}
 	}
-	return content, response.Header, err
-}
-
-func hasStatus(err error, code int) bool {
-	var status StatusError
-	return errors.As(err, &status) && status.Code == code
+	return content, err
 }
