@@ -125,3 +125,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }} gets no changes of {{ $labels.kind }} from {{ $labels.source }}."
+
+      # The metrics name a job only if the token may read its key. The second part notices the others.
+      - alert: QuorateJobOverdue
+        expr: time() - max by (job, key) (quorate_job_last_success_timestamp_seconds) > 1.5 * max by (job, key) (quorate_job_period_seconds) or on (job) min by (job) (quorate_jobs_overdue) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ or $labels.key \"A job\" }} in {{ $labels.job }} has missed a run. See Locks in the web UI."

@@ -274,3 +274,26 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quorate, kind: keys, prefix: a/, source: dc2 }
             exp_annotations: { summary: "quorate gets no changes of keys from dc2." }
+
+  - name: one of two jobs misses its run, a server lags, and the token of another cluster may read no keys
+    interval: 1m
+    input_series:
+      - { series: 'quorate_job_last_success_timestamp_seconds{job="quorate",instance="a",key="late/.lock"}', values: 0x60 }
+      - { series: 'quorate_job_period_seconds{job="quorate",instance="a",key="late/.lock"}', values: 600x60 }
+      - { series: 'quorate_job_last_success_timestamp_seconds{job="quorate",instance="a",key="well/.lock"}', values: 0+60x60 }
+      - { series: 'quorate_job_period_seconds{job="quorate",instance="a",key="well/.lock"}', values: 600x60 }
+      - { series: 'quorate_job_last_success_timestamp_seconds{job="quorate",instance="b",key="well/.lock"}', values: 0x60 }
+      - { series: 'quorate_job_period_seconds{job="quorate",instance="b",key="well/.lock"}', values: 600x60 }
+      - { series: 'quorate_jobs_overdue{job="quorate",instance="a"}', values: 0x15 1x45 }
+      - { series: 'quorate_jobs_overdue{job="quorate-b",instance="c"}', values: 0x15 1x45 }
+      - { series: 'quorate_jobs_overdue{job="quorate-c",instance="d"}', values: 0x60 }
+      - { series: 'quorate_jobs_overdue{job="quorate-c",instance="e"}', values: 1x60 }
+    alert_rule_test:
+      - { alertname: QuorateJobOverdue, eval_time: 20m }
+      - alertname: QuorateJobOverdue
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quorate, key: late/.lock }
+            exp_annotations: { summary: "late/.lock in quorate has missed a run. See Locks in the web UI." }
+          - exp_labels: { severity: warning, job: quorate-b }
+            exp_annotations: { summary: "A job in quorate-b has missed a run. See Locks in the web UI." }
