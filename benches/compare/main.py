@@ -8,8 +8,8 @@ examples:
   benches/compare/run --quorate target/release/quorate --seconds 20 scale overload
   benches/compare/run --row vault --system quorate --size keys=1000000 large
 
-Needs Linux, Python 3.15, Go, unshare and ip, and cc for the floor of `paced`. A system that is not installed is left
-out; for etcd and ZooKeeper:
+Needs Linux, Python 3.15, Go, unshare and ip, cc for the floor of `paced`, and Java 25 and Maven for `elections`. A
+system that is not installed is left out; for etcd and ZooKeeper:
   apt-get install --no-install-recommends etcd-server zookeeper
 
 All servers are durable, and run on loopback in a network namespace of their own. Each scenario writes NAME.md and

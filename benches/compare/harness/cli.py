@@ -31,6 +31,10 @@ class Scenario:
     add_options: Callable[[argparse.ArgumentParser], None] | None = None
     # A scenario that can report stored results finds out itself which programs it needs.
     needs_programs: bool = True
+    # What must be installed to publish it.
+    systems: tuple[str, ...] = ("quorate", "Consul", "etcd", "ZooKeeper")
+    # Builds its own clients, while the network can still be reached.
+    build: Callable[[Programs], None] | None = None
 
 
 def positive(kind: Callable[[str], float]) -> Callable[[str], float]:
@@ -90,7 +94,9 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
             parser.error("the manual compares with no older build; leave out --baseline or --publish")
         if missing := [name for name in options.scenarios if name not in manual.scenarios()]:
             parser.error(f"{manual.REPORTS} has no section for {missing[0]}; add one like the others")
-        if needs_programs and (absent := [name for name, path in find_programs(options).items() if not path]):
+        needed = {system for name in options.scenarios for system in scenarios[name].systems}
+        absent = [name for name, path in find_programs(options).items() if name in needed and not path]
+        if needs_programs and absent:
             parser.error(f"--publish needs all systems; install {', '.join(absent)}")
     for name, _ in options.size:
         if not any(name in scenarios[chosen].sizes for chosen in options.scenarios):
@@ -141,6 +147,9 @@ def main(description: str, scenarios: dict[str, Scenario]) -> int:
         try:
             if not namespace.entered():
                 load.build_generator()
+                for name in options.scenarios:
+                    if build := scenarios[name].build:
+                        build(find_programs(options))
                 namespace.enter()
             namespace.set_up()
             options.out.mkdir(parents=True, exist_ok=True)

@@ -9,6 +9,7 @@ from harness.cluster import Cluster
 from harness.load import Load
 
 SETTINGS = ["tickTime=2000", "initLimit=10", "syncLimit=5", "maxClientCnxns=0", "admin.enableServer=false"]
+SETTINGS += ["4lw.commands.whitelist=srvr,mntr"]
 MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
 
@@ -26,9 +27,9 @@ class ZooKeeper(Cluster):
             self.spawn(server, ["java", "-cp", os.path.abspath(self.program), MAIN, str(data / "zoo.cfg")])
         self.wait_for("all servers", lambda: all("Mode: " in self.status(server) for server in self.servers))
 
-    def status(self, server: str) -> str:
+    def status(self, server: str, command: bytes = b"srvr") -> str:
         with socket.create_connection((server, 2181), timeout=5) as connection, connection.makefile() as answer:
-            connection.sendall(b"srvr")
+            connection.sendall(command)
             return answer.read()
 
     def version(self) -> str:

@@ -4,7 +4,8 @@
 // JSON. It stops after Seconds, after Count requests, or at the end of its input, whichever comes first.
 //
 // With the arguments "serve ADDRESS", it is the server for the protocols tcp and tcp-once instead. With
-// "delay DURATION FRONT BACK SOURCE", it is a relay that delays TCP. With "workload", it runs a Workload.
+// "delay DURATION FRONT BACK SOURCE", it is a relay that delays TCP. With "workload", it runs a Workload. With
+// "candidates KIND TTL", it takes part in elections.
 package main
 
 import (
@@ -46,6 +47,16 @@ func main() {
 	}
 	if len(os.Args) == 2 && os.Args[1] == "workload" {
 		if err := runWorkload(); err != nil {
+			log.Fatalf("load: %v", err)
+		}
+		return
+	}
+	if len(os.Args) == 4 && os.Args[1] == "candidates" {
+		ttl, err := time.ParseDuration(os.Args[3])
+		if err == nil {
+			err = runCandidates(os.Args[2], ttl)
+		}
+		if err != nil {
 			log.Fatalf("load: %v", err)
 		}
 		return
