@@ -4,7 +4,7 @@
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::session;
+use super::{job, session};
 
 /// A part of a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -152,7 +152,7 @@ pub struct Version {
     pub session: Option<Uuid>,
 }
 
-/// A lock that a session holds or waits for.
+/// A lock that a session holds or waits for, or that belongs to a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Lock {
@@ -171,6 +171,12 @@ pub struct Lock {
     /// Absent unless the key only shows that its session contends for a semaphore.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub semaphore: Option<Contention>,
+    /// The last successful run of the job that has this lock. Absent if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_run: Option<job::JobRun>,
+    /// Absent unless that run ended more than one and a half periods ago.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub overdue: bool,
 }
 
 /// The place of a session in a semaphore.

@@ -118,6 +118,13 @@ pub async fn delete(call: ServerCall) -> HandlerResult {
     super::kv::done(call.write(Command::ForgetRun { lock, fence }).await?)
 }
 
+/// Whether a run is missing at `now`, in milliseconds since 1970. Two runs can be up to one and a half periods apart,
+/// because a run by hand makes the hosts skip a start within half a period. The time counts from the run's end, so a
+/// long job is not overdue while it runs. `deploy/monitoring/alerts.yml` has the same rule.
+pub(super) fn is_overdue(run: &JobRun, now: u64) -> bool {
+    Duration::from_millis(now.saturating_sub(run.ended)) > run.period.saturating_add(run.period / 2)
+}
+
 pub(super) fn to_api(lock: &Key, run: &JobRun) -> api::JobRun {
     api::JobRun {
         key: lock.to_string(),

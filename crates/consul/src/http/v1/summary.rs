@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use self::health::{HealthCondition, ServiceRollup, condition_of, failing_check, health, offers};
 use super::listing::{KeyListFormat, KeyListQuery};
-use super::{folder, kv};
+use super::{folder, job, kv};
 use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::folder::KeyVersion;
 use crate::api::summary::{self as api, List};
@@ -86,7 +86,7 @@ pub static ROUTES: &[HttpRoute] = &[
     ),
     HttpRoute::summary(
         "/v1/summary/locks",
-        "Counts locks and lists one page of them, with their holders and queues (blocking).",
+        "Counts locks and lists one page of them, with their holders, queues and the last runs of jobs (blocking).",
         &[FRESH, WAIT, PART, &[BELOW]],
         &[Permission::Key(AccessLevel::Read), Permission::Session(AccessLevel::Read)],
         |call, _| boxed(locks(call)),
@@ -244,7 +244,9 @@ pub async fn locks(call: ServerCall) -> HandlerResult {
 
     // Get the leases of its sessions from the leader, and build the response.
     let leases = Box::pin(leases(&call, page.sessions.keys().copied().collect())).await;
-    let render = move |state: &State, authorizer: &Authorizer| render_locks(state, authorizer, &part, &page, &leases);
+    let now = call.context.world.clock.wall().0;
+    let render =
+        move |state: &State, authorizer: &Authorizer| render_locks(state, authorizer, &part, &page, &leases, now);
     call.show((response, headers), true, BodyReuse::Never, render).await
 }
 
@@ -261,17 +263,19 @@ fn select_locks(
     part: &SummaryPageQuery,
     listing: &KeyListPermission,
 ) -> LockPage {
-    // A key is a lock if it is held, if its hold was revoked, or if a session waits for it.
+    // A key is a lock if it is held, if its hold was revoked, if a session waits for it, or if a job has run under it.
     let held = state.kv().holds().map(|(_, key)| key).chain(state.revoked_locks()).cloned();
-    let all: BTreeSet<Key> = held.chain(state.queues().locks()).collect();
+    let of_jobs = state.job_runs(listing.prefix.as_bytes()).map(|(key, _)| key.clone());
+    let all: BTreeSet<Key> = held.chain(state.queues().locks()).chain(of_jobs).collect();
 
-    // The client's search can match the key or its holder.
+    // The client's search can match the key, its holder, or the node of the last run.
     let visible = all
         .into_iter()
         .filter(|key| key.as_bytes().starts_with(listing.prefix.as_bytes()) && listing.shows(authorizer, key));
     let keys = part.page(visible.filter(|key| {
         part.has(&key.to_string())
             || holder(state, key).is_some_and(|holder| part.has_session(state, authorizer, holder))
+            || state.job_run(key).is_some_and(|run| part.has(&run.node))
     }));
 
     // A session can appear in many rows, but its locks are collected only once.
@@ -292,6 +296,7 @@ fn render_locks(
     part: &SummaryPageQuery,
     page: &LockPage,
     leases: &BTreeMap<Uuid, u64>,
+    now: u64,
 ) -> Result<LazyJson, HttpError> {
     let semaphores = read_semaphores(state, authorizer, &page.keys.rows);
     let session_to_api = |id: Uuid| session(state, authorizer, page.sessions.get(&id)?, leases, id);
@@ -303,6 +308,8 @@ fn render_locks(
         waiting: state.queues().of(key).count(),
         revoked_session: state.revoked_hold(key).map(|hold| hold.session),
         queue: queue(state, authorizer, key).into_iter().filter_map(session_to_api).collect(),
+        last_run: state.job_run(key).map(|run| job::to_api(key, run)),
+        overdue: state.job_run(key).is_some_and(|run| job::is_overdue(run, now)),
     })
 }
 
@@ -492,7 +499,7 @@ async fn wait(
 
 /// Decides which keys a summary of other things may name or count.
 #[derive(Clone)]
-struct KeyListPermission {
+pub(super) struct KeyListPermission {
     /// `acl.enable_key_list_policy`
     needs_list: bool,
     /// What the client has named itself.
@@ -500,11 +507,11 @@ struct KeyListPermission {
 }
 
 impl KeyListPermission {
-    fn new(call: &HttpCall, prefix: Key) -> KeyListPermission {
+    pub(super) fn new(call: &HttpCall, prefix: Key) -> KeyListPermission {
         KeyListPermission { needs_list: call.context.access.key_lists && call.context.access.is_on(), prefix }
     }
 
-    fn shows(&self, authorizer: &Authorizer, key: &Key) -> bool {
+    pub(super) fn shows(&self, authorizer: &Authorizer, key: &Key) -> bool {
         let may_list = || authorizer.permissions().allows(AclResource::Key, key.as_bytes(), AccessLevel::List);
         authorizer.key(key.as_bytes()) && (!self.needs_list || *key == self.prefix || may_list())
     }

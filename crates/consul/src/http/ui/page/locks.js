@@ -1,4 +1,4 @@
-// Locks and sessions: the holders, their leases, and the waiting sessions.
+// Locks and sessions: the holders, their leases, the waiting sessions, and the last runs of jobs.
 
 import { Question, say } from './action.js';
 import { act, keyPath, query } from './api.js';
@@ -7,14 +7,14 @@ import { lockCommand, lockPrefix } from './commands.js';
 import { named } from './entry.js';
 import { html, useEffect, useState } from './html.js';
 import { useLive } from './live.js';
-import { Copy } from './parts.js';
+import { Copy, State } from './parts.js';
 import { beside, link } from './place.js';
 import { isOld } from './reading.js';
 import { useShared } from './shared.js';
 import { Empty } from './standing.js';
 import { Filter, LiveTable } from './table.js';
 import { t } from './texts.js';
-import { When, milliseconds, number, span } from './time.js';
+import { When, ago, dated, exactSpan, milliseconds, number, span } from './time.js';
 
 /** A renewal does not end a blocking query, so the page asks for leases this often, in seconds. */
 const LEASES = 2;
@@ -62,10 +62,15 @@ function lockColumns() {
   const queue = ({ Semaphore, Waiting: n }) =>
     Semaphore ? (Semaphore.Holds ? t('semaphore.holds') : t('semaphore.waits')) : n > 0 && t('lock.waiting', { n });
   const since = ({ Fence }) => Fence > 0 && html`<${When} index=${Fence} />`;
+  const run = ({ LastRun, Overdue }) => {
+    const text = LastRun && ago(LastRun.Ended);
+    return Overdue ? html`<${State} of="warning" word=${t('job.overdue', { when: text })} />` : text;
+  };
   return [
     { id: 'name', title: t('column.key'), main: true, look: 'mono', cell: ({ Key }) => Key, by: ({ Key }) => Key },
     { id: 'holder', title: t('lock.holder'), minor: true, cell: holder, by: holder },
     { id: 'since', title: t('lock.since'), width: 124, minor: true, look: 'faint', cell: since, by: ({ Fence }) => Fence, descending: true },
+    { id: 'run', title: t('job.last'), width: 190, look: 'faint', cell: run, by: ({ LastRun }) => LastRun?.Ended ?? Infinity },
     { id: 'waiting', title: t('column.queue'), width: 120, look: 'faint right', cell: queue, by: ({ Waiting }) => Waiting, descending: true },
   ];
 }
@@ -90,10 +95,13 @@ function Lock({ name, close }) {
   // The lock itself comes before all locks whose names begin with its name.
   const { data } = useLive(query('/v1/summary/locks', { prefix: name, limit: 1 }), { wait: LEASES });
   const lock = data?.Rows.find((one) => one.Key === name);
+  // The lock of a job is listed between its runs too, when its key can be gone.
+  const isUsed = lock && (lock.Fence > 0 || lock.Waiting > 0 || Boolean(lock.RevokedSession));
   return html`
     <${Head} name=${name} close=${close} />
-    ${data && !lock && html`<${Empty} text=${t('lock.nobody')} />`}
-    ${lock &&
+    ${data && !isUsed && html`<${Empty} text=${t('lock.nobody')} />`}
+    ${lock?.LastRun && html`<${LastRun} run=${lock.LastRun} overdue=${lock.Overdue} />`}
+    ${isUsed &&
     html`
       ${lock.Semaphore && html`<p class="notice">${t('semaphore', { n: lock.Semaphore.Holders, limit: lock.Semaphore.Limit })}</p>`}
       ${lock.Holder
@@ -122,6 +130,22 @@ function Lock({ name, close }) {
       <${Take} name=${name} />
     `}
   `;
+}
+
+/** The server decides whether the job is overdue, so a wrong clock of this browser does not. */
+function LastRun({ run, overdue }) {
+  const moment = (time) => html`<time datetime=${new Date(time).toISOString()}>${dated(new Date(time))}</time>`;
+  return html`<section aria-labelledby="last-run">
+    <h2 id="last-run">${t('job.last.good')}</h2>
+    ${overdue && html`<p class="notice"><${State} of="warning" hidden /> ${t('job.overdue.why')}</p>`}
+    <dl class="pairs">
+      <div><dt>${t('job.began')}</dt><dd>${moment(run.Began)}</dd></div>
+      <div><dt>${t('job.ended')}</dt><dd>${moment(run.Ended)}</dd></div>
+      <div><dt>${t('job.period')}</dt><dd>${exactSpan(run.PeriodMs)}</dd></div>
+      <div><dt>${t('node')}</dt><dd><a href=${link('nodes', run.Node)}>${run.Node}</a></dd></div>
+      <div><dt>${t('lock.fence')}</dt><dd class="mono">${run.Fence}</dd></div>
+    </dl>
+  </section>`;
 }
 
 /** The command that waits for this lock, if there is one. */

@@ -100,6 +100,12 @@ export function span(seconds) {
   );
 }
 
+/** `36 hr`, which `span` would round to a day. */
+export function exactSpan(millis) {
+  const [unit, length] = UNITS.find(([, seconds]) => millis % (1000 * seconds) === 0) ?? UNITS.at(-1);
+  return new Intl.NumberFormat(language.value, { style: 'unit', unit, unitDisplay: 'short' }).format(millis / 1000 / length);
+}
+
 /** The time of day, with the date if it is another day. */
 export function clock(date) {
   const today = date.toDateString() === new Date().toDateString();
