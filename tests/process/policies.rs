@@ -165,6 +165,37 @@ fn summaries_show_only_what_a_token_may_read_and_list() {
 }
 
 #[test]
+fn metrics_name_only_the_jobs_that_a_token_may_list_and_count_all_overdue_ones() {
+    let agent = start(&["-hcl=acl { enable_key_list_policy = true }"]);
+    let session = put(&agent, "session/create", &json!({"NodeChecks": []}));
+    for (key, period) in [("denied/a", 1), ("listed/a", 86_400_000), ("read/a", 1)] {
+        let fence = &put(&agent, &format!("lock/{key}?session={}", text(&session["ID"])), &Value::Null)["Fence"];
+        put(&agent, &format!("job/{key}?fence={fence}"), &json!({"Began": 1, "PeriodMs": period}));
+    }
+    let rules = r#"key_prefix "listed/" { policy = "list" } key_prefix "read/" { policy = "read" }"#;
+    let scraper = token(&agent, "scraper", &format!(r#"{rules} agent "n1" {{ policy = "read" }}"#));
+    let scrape = |token: &str| get(&agent, token, "agent/metrics?format=prometheus").text().to_string();
+    wait_until("two overdue jobs", || scrape(&scraper).contains("\nquorate_jobs_overdue 2\n"));
+
+    let metrics = scrape(&scraper);
+    let series: Vec<(&str, f64)> = metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("quorate_job_")?.split_once(' '))
+        .map(|(name, value)| (name, value.parse().unwrap()))
+        .collect();
+    let ended = get(&agent, &scraper, "job/listed/a").json()["Runs"][0]["Ended"].as_u64().unwrap();
+    let expected = [
+        (r#"last_success_timestamp_seconds{key="listed/a"}"#, Duration::from_millis(ended).as_secs_f64()),
+        (r#"period_seconds{key="listed/a"}"#, 86_400.0),
+    ];
+    assert_eq!(series, expected);
+    let json = get(&agent, &scraper, "agent/metrics").json().to_string();
+    assert_eq!(["denied/a", "listed/a", "read/a"].map(|key| json.contains(key)), [false, true, false]);
+    assert!(scrape(ROOT).contains(r#"quorate_job_period_seconds{key="denied/a"} 0.001"#));
+    assert_refused(&get(&agent, &scraper, "job/read/?recurse"), "key:list");
+}
+
+#[test]
 fn tokens_are_selected_by_their_service() {
     let agent = start(&[]);
     let create = |name| put(&agent, "acl/token", &json!({"ServiceIdentities": [{"ServiceName": name}]}));

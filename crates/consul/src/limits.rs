@@ -25,6 +25,14 @@ pub const SUMMARY_ROWS: usize = 100;
 /// Activity samples in memory. They cover the last hour in full, and earlier times with growing gaps.
 pub const ACTIVITY_MOMENTS: usize = 1_440;
 
+// --- Metrics ---------------------------------------------------------------------------------------------------------
+
+/// User-facing: Jobs that the metrics name, with two series each. Overdue jobs come first.
+pub const MAX_JOBS_IN_METRICS: usize = 1_000;
+/// User-facing: Bytes of the key of a job that the metrics name. A job with a longer key only counts towards
+/// `quorate_jobs_overdue`.
+pub const MAX_KEY_IN_METRICS: usize = 512;
+
 // --- Caches and views ------------------------------------------------------------------------------------------------
 
 /// Total size of the cached lists, including their queries, on a server with 4 GiB. It is proportional to the memory.

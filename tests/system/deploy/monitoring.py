@@ -55,6 +55,10 @@ def load():
         time.sleep(0.3)
 
 
+def run_job(period):
+    run("quorate", "lock", f"-http-addr={CLIENT}:8500", f"-every={period}", f"every-{period}", "true")
+
+
 def start_prometheus(alerts):
     """With the alerts of deploy/, but without their minutes of patience."""
     hasty = [{**alert, "for": "0s"} for alert in alerts]
@@ -95,6 +99,7 @@ print(f"promtool: each of {len(alerts)} alerts fires when it should")
 
 servers = start_cluster()
 wait_until("a write", lambda: request(f"http://{CLIENT}:8500/v1/kv/k", "PUT", "first"))
+run_job("24h")
 threading.Thread(target=load, daemon=True).start()
 start_prometheus(alerts)
 
@@ -111,6 +116,7 @@ if QUICK:
 LOAD = {"QuorateSlowDisk", "QuorateSlowKeys", "QuorateFrequentElections", "QuorateRequestsFail", "QuorateBackupFails"}
 wait_until("no alert in a healthy cluster", lambda: firing() <= LOAD)
 for fault, cause, expected in (
+    ("a job that ran only once", lambda: run_job("10s"), {"QuorateJobOverdue"}),
     ("a missing directory", lambda: (FILES / "backups").rename(FILES / "gone"), {"QuorateBackupFails", "QuorateBackupOld"}),
     ("one lost server", servers[0].stop, {"QuorateAgentDown", "QuorateNoFailureTolerance"}),
     ("two lost servers", servers[1].stop, {"QuorateNoLeader", "QuorateRequestsFail"}),

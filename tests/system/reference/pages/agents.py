@@ -1,7 +1,9 @@
 """Runs agents on loopback, with every feature that has metrics: two servers, a client agent, and another datacenter."""
 
+import json
 import os
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -23,6 +25,18 @@ SERVER_SETTINGS = {
 
 def request(host: str, path: str, port: int = 8500, body: bytes | None = None) -> str:
     return send("POST" if body else "GET", f"http://{host}:{port}{path}", body, timeout=30)[0].decode()
+
+
+def record_job() -> None:
+    """Records a run, because the metrics of jobs are absent without one."""
+
+    def put(path: str, body: object = None) -> bytes:
+        return send("PUT", f"http://{CLIENT}:8500/v1/{path}", body, timeout=30)[0]
+
+    # A lock of its own, which an earlier attempt that has failed cannot hold.
+    session = json.loads(put("session/create", {"NodeChecks": []}))["ID"]
+    fence = json.loads(put(f"lock/{session}?session={session}"))["Fence"]
+    put(f"job/{session}?fence={fence}", {"Began": time.time_ns() // 10**6, "PeriodMs": 60_000})
 
 
 @contextmanager

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harness import Agent
 
-from .agents import CLIENT, ETCD_PORT, SERVERS, request
+from .agents import CLIENT, ETCD_PORT, SERVERS, record_job, request
 from .markdown import codes, contents, table
 
 INTRODUCTION = """# Metrics
@@ -30,7 +30,7 @@ has the autopilot metrics."""
 SECTIONS = {
     "Raft": "quorate_(raft|autopilot|setting)",
     "Storage and backups": "quorate_(log|checkpoint|stor|backup)",
-    "Keys, sessions and services": "quorate_(index|keys|sessions|leases|lock|catalog|agent_(?!tls))",
+    "Keys, sessions and services": "quorate_(index|keys|sessions|leases|lock|job|catalog|agent_(?!tls))",
     "Requests": "quorate_(http|kv|txn|dns|blocking|relayed|rejected|budget)",
     "Gossip and forwarding": "quorate_(gossip|known|forwarded|view)",
     "Datacenters": "quorate_(wan|replication)",
@@ -75,6 +75,7 @@ def record(text: str, exporter: str, found: dict[str, Metric]) -> None:
 
 def scrape(found: dict[str, Metric]) -> None:
     """Sends a request before each scrape, because a latency has no value until then."""
+    record_job()
     for host in [*SERVERS, CLIENT]:
         request(host, "/v1/agent/members")
         record(request(host, "/v1/agent/metrics?format=prometheus"), "client" if host == CLIENT else "server", found)

@@ -20,6 +20,7 @@ pub(super) mod health;
 pub(super) mod host;
 pub(super) mod intentions;
 pub(super) mod job;
+mod job_metrics;
 pub(super) mod keyring;
 pub(super) mod kv;
 pub(super) mod leaf;
