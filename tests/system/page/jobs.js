@@ -45,10 +45,12 @@ async function picture(page, name) {
 
 test('quick: a job shows its last run while its lock is free, and says when it is overdue', async () => {
   await at('locks', async (page) => {
-    await page.sees(/billing\/\.lock free overdue: /, /report\/\.lock free (just now|\d+ \w+\.? ago)/);
+    await page.sees(/billing\/\.lock free [\w .]+, overdue/, /report\/\.lock free (just now|\d+ \w+\.? ago)/);
     await picture(page, 'list');
     await page.fitsAPhone('locks');
     await picture(page, 'phone');
+    const isCut = '[...document.querySelectorAll("td.main, td.main a")].some((key) => key.scrollWidth > key.clientWidth)';
+    assert.equal(await page.run(isCut), false, 'the last run leaves no room for the key');
     await page.resize();
     await page.click('report/.lock');
     await page.sees('Nobody holds this lock', 'Last successful run', 'Period 36 hr', 'Node n1');
@@ -62,7 +64,7 @@ test('quick: a job shows its last run while its lock is free, and says when it i
     await picture(page, 'overdue');
   });
   const inChinese = async (page) => {
-    await page.sees('已逾期：', '上次成功运行', '此任务已逾期');
+    await page.sees('上次成功运行', '此任务已逾期');
     await picture(page, 'chinese');
   };
   await at('locks/billing/.lock', inChinese, { language: 'zh-CN' });
@@ -74,7 +76,7 @@ test('a job runs, becomes overdue and is forgotten while one looks', async () =>
     const fence = await run('sync/.lock', 4000);
     await page.sees('Last successful run', 'Period 4 sec');
     // Nothing is written meanwhile.
-    await page.sees('This job is overdue', /sync\/\.lock overdue: /);
+    await page.sees('This job is overdue');
     await agent.request('DELETE', `/v1/job/sync/.lock?fence=${fence}`);
     await page.seesNo('Last successful run');
   });

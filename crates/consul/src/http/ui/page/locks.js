@@ -70,7 +70,7 @@ function lockColumns() {
     { id: 'name', title: t('column.key'), main: true, look: 'mono', cell: ({ Key }) => Key, by: ({ Key }) => Key },
     { id: 'holder', title: t('lock.holder'), minor: true, cell: holder, by: holder },
     { id: 'since', title: t('lock.since'), width: 124, minor: true, look: 'faint', cell: since, by: ({ Fence }) => Fence, descending: true },
-    { id: 'run', title: t('job.last'), width: 190, look: 'faint', cell: run, by: ({ LastRun }) => LastRun?.Ended ?? Infinity },
+    { id: 'run', title: t('job.last'), width: 190, minor: true, named: true, look: 'faint', cell: run, by: ({ LastRun }) => LastRun?.Ended ?? Infinity },
     { id: 'waiting', title: t('column.queue'), width: 120, look: 'faint right', cell: queue, by: ({ Waiting }) => Waiting, descending: true },
   ];
 }

@@ -273,7 +273,7 @@ const TEXTS = {
   "job.ended": ["Ended", "结束时间"],
   "job.last": ["Last run", "上次运行"],
   "job.last.good": ["Last successful run", "上次成功运行"],
-  "job.overdue": ["overdue: {when}", "已逾期：{when}"],
+  "job.overdue": ["{when}, overdue", "{when}，已逾期"],
   "job.overdue.why": ["This job is overdue: no run has succeeded for more than one and a half periods. Check its schedule and its output on the hosts.", "此任务已逾期：超过一个半周期没有成功运行。请在各主机上检查它的计划和输出。"],
   "job.period": ["Period", "周期"],
   "join.alone": ["Only the token", "仅令牌"],
