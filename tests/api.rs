@@ -45,7 +45,7 @@ macro_rules! scripts {
     };
 }
 
-scripts! { agent any_key bad_parameters blocking catalog consistency coordinate delete encoding fences filters folder get habits keys lists locks methods page paging past put query recurse request_id session sizes snapshot summary txn watch }
+scripts! { agent any_key bad_parameters blocking campaigns catalog consistency coordinate delete encoding fences filters folder get habits jobs keys lists locks methods page paging past put query recurse request_id session sizes snapshot summary txn watch }
 
 /// Uses a real process, because only that can reload its configuration, stream its log and leave.
 #[test]
