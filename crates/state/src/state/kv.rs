@@ -291,6 +291,7 @@ impl KvTable {
         let mut row = KvRow::next_locked(self.rows.get(key.as_bytes()), step);
         if let Some(value) = value {
             row.value = value;
+            row.mark_as_lock();
         }
         row.lock_index += 1;
         row.holder = Some(LockHolder { session, fence: step.revision });

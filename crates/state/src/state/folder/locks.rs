@@ -26,6 +26,14 @@ impl KvRow {
     pub(super) fn belongs_to_lock(&self) -> bool {
         self.is_made_by_lock || is_lock_flags(self.flags)
     }
+
+    /// Gives the flags of a lock to a key that a lock has created. Clients of locks refuse a value without them, because
+    /// it may be somebody's data.
+    pub(in crate::state) fn mark_as_lock(&mut self) {
+        if self.is_made_by_lock && self.flags == 0 {
+            self.flags = LOCK_FLAGS[0];
+        }
+    }
 }
 
 /// The keys of the edits that a change has left out.
