@@ -47,7 +47,7 @@ pub const CHECKERS: &[Checker] = &[
     ("audit", "in calm, the data is what the clients were told"),
     (
         "contradiction",
-        "what one client or one line of a log can tell: A1, A2, A4, A8, G1, L5, L6, L13, L17, L19, N5, N6, R1, R4, R7",
+        "what one client or one line of a log can tell: A1, A2, A4, A8, G1, G7, G8, L5, L6, L13, L17, L19, N5, N6, R1, R4, R7",
     ),
     ("raft", "R6, L18, one leader per term, one state per entry (Ongaro and Ousterhout 2014)"),
 ];

@@ -36,6 +36,8 @@ use crate::node::NodeSetup;
 use crate::record::player::{OBSERVER, OPERATOR, RecordedClient};
 use crate::record::progress::RunProgress;
 use crate::rng::Rng;
+use crate::workload::campaigns::CampaignsWorkload;
+use crate::workload::locks::LocksWorkload;
 use crate::workload::registers::RegistersWorkload;
 use crate::workload::{WORKLOADS, Workload, datacenters, majority, misconfigured, quota};
 use crate::world::entropy::Limits;
@@ -342,6 +344,10 @@ impl Scene {
             (is_chosen || OF_FEATURES.contains(&name)) && workload.fits(&self.setup) && workload.clients() > 0
         });
         self.workloads.iter().for_each(|workload| workload.configure(&mut self.setup));
+        let locks = self.find::<LocksWorkload>().map(|locks| locks.shared());
+        if let Some((locks, campaigns)) = locks.zip(self.find::<CampaignsWorkload>()) {
+            campaigns.compete_with(locks);
+        }
     }
 
     fn plan_faults(&mut self, options: &SceneOptions) {

@@ -5,7 +5,7 @@
 //! requests that this lock never sends, such as those with a lock-delay.
 //!
 //! In most runs [a person](super::meddler) destroys their sessions and deletes their keys. Half of the holders do not watch
-//! their key, and learn of that only from a renewal.
+//! their key, and learn of that only from a renewal. Often [campaigns](super::campaigns) compete for the same locks.
 //!
 //! The clients also check these rules:
 //!
@@ -16,7 +16,7 @@
 //!   granted within 20 s. A revoked lock passes on within a second after its lease, or after its release (L14, L20).
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -64,7 +64,30 @@ pub struct LocksWorkload {
     pub ttl: u64,
     /// Whether one more client takes their locks away.
     pub has_meddler: bool,
-    book: Mutex<LockHistory>,
+    book: Arc<Mutex<LockHistory>>,
+}
+
+/// What another workload needs to compete for the same locks.
+#[derive(Debug)]
+pub struct SharedLocks {
+    /// How many there are.
+    pub count: u64,
+    /// Whether a person takes them away.
+    pub has_meddler: bool,
+    /// The history that this workload's checker judges.
+    pub history: Arc<Mutex<LockHistory>>,
+}
+
+impl LocksWorkload {
+    /// Its locks, for another workload.
+    pub fn shared(&self) -> SharedLocks {
+        SharedLocks { count: self.locks, has_meddler: self.has_meddler, history: self.book.clone() }
+    }
+}
+
+/// The key of the lock with this number.
+pub fn key(number: u64) -> String {
+    format!("lock/{number}")
 }
 
 /// Who checks a [`LockHistory`].
@@ -77,7 +100,7 @@ impl Workload for LocksWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "locks");
         let (lockers, locks, ttl) = (rng.between(2, 4) as u32, rng.between(1, 2), rng.between(1, 4));
-        LocksWorkload { lockers, locks, ttl, has_meddler: rng.chance(600), book: Mutex::default() }
+        LocksWorkload { lockers, locks, ttl, has_meddler: rng.chance(600), book: Arc::default() }
     }
 
     fn about(&self) -> WorkloadInfo {
@@ -104,7 +127,7 @@ impl Workload for LocksWorkload {
         while client.goes_on() {
             client.switch_server();
             let (http, began) = (client.library(), trace::now());
-            let key = format!("lock/{}", client.rng.below(self.locks));
+            let key = key(client.rng.below(self.locks));
             let [ttl, wait, timeout] = [(1_000, self.ttl * 1_000), (0, 2_500), (1_000, 8_000)]
                 .map(|(min, max)| Duration::from_millis(client.rng.between(min, max)));
             // The audit knows these sessions by their empty name. Some clients hang up while they wait.
@@ -154,7 +177,7 @@ impl Workload for LocksWorkload {
         if let Some(max) = calm.shared.setup.sessions_per_client {
             limit_holds(&mut client, max as usize).await?;
         }
-        for lock in (0..self.locks).map(|number| format!("lock/{number}")) {
+        for lock in (0..self.locks).map(key) {
             let session = loop {
                 if let Some(session) = session(&mut client, "60s").await {
                     break session;
@@ -352,18 +375,21 @@ impl<'a> Holder<'a> {
         }
     }
 
-    /// Writes its fence beside the lock, with that fence as the condition. Then it records whose write is there.
     async fn write(&self) {
-        let Under { lock, fence } = &self.under;
-        let (key, fenced) =
-            (format!("guarded/{lock}"), PutOptions { under: Some(self.under.clone()), ..PutOptions::default() });
-        self.world.timeout(TIMEOUT, self.http.kv_put(&key, fence.to_string().into(), &fenced)).await;
-        if let Some(Ok(read)) = self.world.timeout(TIMEOUT, self.http.kv_get(&key, &ReadOptions::default())).await
-            && let Some(pair) = read.data
-            && let Ok(fence) = String::from_utf8_lossy(&pair.value).parse()
-        {
-            hold(&self.of.book).writes.push(FencedWrite { lock: lock.clone(), fence, revision: pair.modify_index });
-        }
+        write_fenced(&self.world, &self.http, &self.under, &self.of.book).await;
+    }
+}
+
+/// Writes a fence beside its lock, with that fence as the condition. Then records whose write is there.
+pub async fn write_fenced(world: &World, http: &Http, under: &Under, book: &Mutex<LockHistory>) {
+    let Under { lock, fence } = under;
+    let (key, fenced) = (format!("guarded/{lock}"), PutOptions { under: Some(under.clone()), ..PutOptions::default() });
+    world.timeout(TIMEOUT, http.kv_put(&key, fence.to_string().into(), &fenced)).await;
+    if let Some(Ok(read)) = world.timeout(TIMEOUT, http.kv_get(&key, &ReadOptions::default())).await
+        && let Some(pair) = read.data
+        && let Ok(fence) = String::from_utf8_lossy(&pair.value).parse()
+    {
+        hold(book).writes.push(FencedWrite { lock: lock.clone(), fence, revision: pair.modify_index });
     }
 }
 

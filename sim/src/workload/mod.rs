@@ -9,6 +9,7 @@
 
 pub mod backups;
 pub mod bystanders;
+pub mod campaigns;
 pub mod client;
 pub mod consul_locks;
 pub mod counters;
@@ -99,6 +100,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<drills::DrillsWorkload>,
     draw::<processes::ProcessesWorkload>,
     draw::<witnesses::WitnessesWorkload>,
+    draw::<campaigns::CampaignsWorkload>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {
