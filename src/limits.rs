@@ -15,6 +15,9 @@ pub(crate) const STATUS_SUMMARY: usize = 160;
 pub(crate) const STATUS_LINE: usize = 96;
 /// User-facing: Longest name of a context.
 pub(crate) const CONTEXT_NAME: usize = 64;
+/// User-facing: How long `quorate lock -every` tries to record a successful run, if it holds its lock for that long. The
+/// other hosts wait meanwhile.
+pub(crate) const JOB_RECORD: Duration = Duration::from_secs(600);
 /// How often `quorate rotate` requests the progress.
 pub(crate) const ROTATE_POLL: Duration = Duration::from_secs(1);
 /// Clients of one `bench`. A process may usually open this many connections and its other files.

@@ -105,6 +105,7 @@ pub mod health;
 #[doc(hidden)]
 pub mod hidden;
 pub mod http;
+mod job;
 pub mod keeper;
 pub mod kv;
 #[doc(hidden)]

@@ -46,6 +46,9 @@ pub const LOCK_TTL: Duration = Duration::from_secs(15);
 pub const LEASE_PARTS: u32 = 6;
 /// Longest pause before a failed request for a lock is retried. Shorter for short leases.
 pub const LOCK_RETRY: Duration = Duration::from_millis(250);
+/// Pause before an instance that cannot lead asks for its lock again. It can be unhealthy for long, and each request
+/// writes to the log.
+pub(crate) const LOCK_UNFIT_RETRY: Duration = Duration::from_secs(1);
 /// Timeout of one request for a lock. The client then retries, and keeps its position in the queue. Below proxies' idle
 /// timeouts.
 pub const LOCK_TURN: Duration = Duration::from_secs(30);

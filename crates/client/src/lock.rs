@@ -16,8 +16,9 @@ use super::contend::Contest;
 use super::http::Http;
 use super::keeper::{Keeper, KeeperOptions, Loss};
 use super::kv::{Answer, Consistency, Delete, Pair, PutOptions, ReadOptions, Under, When};
-use super::queue::{Turn, wait_in_queue};
+use super::queue::{NamedInstance, Turn, wait_in_queue};
 use super::retry::persist;
+use crate::api::job::{JobRuns, NewJobRun};
 use crate::api::session::Behavior;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -38,6 +39,7 @@ pub struct Lock {
     /// The value to write. `None` keeps the old value.
     value: Option<Bytes>,
     session: KeeperOptions,
+    instance: Option<NamedInstance>,
 }
 
 /// A lock that this client holds. If the guard is dropped, the lock becomes free when its lease ends.
@@ -53,7 +55,7 @@ impl Lock {
     /// A lock at an agent.
     pub fn new(http: &Http, key: &str) -> Lock {
         let session = KeeperOptions { name: format!("lock {key}"), ttl: limits::LOCK_TTL, behavior: Behavior::Release };
-        Lock { http: http.another(), key: key.into(), value: None, session }
+        Lock { http: http.another(), key: key.into(), value: None, session, instance: None }
     }
 
     /// Sets the value that the holder writes into the key.
@@ -64,6 +66,23 @@ impl Lock {
     /// Sets the name and the TTL of the session.
     pub fn session(self, name: &str, ttl: Duration) -> Lock {
         Lock { session: KeeperOptions { name: name.into(), ttl, ..self.session }, ..self }
+    }
+
+    /// Gives an instance of the agent the tag `leader` while the lock is held (G7). [`Lock::acquire`] waits while that
+    /// instance is unhealthy or missing, and passes each such refusal to `on_unfit`.
+    #[doc(hidden)]
+    pub fn for_instance(self, id: &str, on_unfit: impl Fn(&Error) + Send + Sync + 'static) -> Lock {
+        Lock { instance: Some(NamedInstance { id: id.into(), on_unfit: Box::new(on_unfit) }), ..self }
+    }
+
+    /// Reads the record of this lock's job without the lock, in one attempt. `patience` is that of [`Lock::acquire`].
+    #[doc(hidden)]
+    pub async fn job_runs(&self, patience: Option<Duration>) -> Result<JobRuns> {
+        let timeout = patience.unwrap_or(Duration::MAX).saturating_add(limits::LOCK_OVERTIME);
+        // This connection closes afterwards, so that a waiter needs no further one.
+        let http = self.http.another();
+        let read = http.world().timeout(timeout, http.job_runs(&self.key)).await;
+        read.unwrap_or_else(|| Err(Error::Retry(format!("{} did not answer within {timeout:?}", http.address()))))
     }
 
     /// Waits for the lock. `retry` limits the wait, and zero asks only once. Returns `None` if another client still
@@ -96,9 +115,13 @@ impl Lock {
     async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<(HeldLock, Http)>> {
         let mut http = self.http.another();
         self.read_key(&http, contest).await?;
+        if self.instance.is_some() {
+            // An older server would ignore the instance, and grant the lock. This read succeeds only if there is none.
+            persist(http.world(), contest.last_try(), || http.job_runs(&self.key)).await?;
+        }
         loop {
             let turn;
-            (turn, http) = wait_in_queue(http, &self.key, session, contest).await?;
+            (turn, http) = wait_in_queue(http, &self.key, session, self.instance.as_ref(), contest).await?;
             let held = match turn {
                 Turn::Granted(fence) => self.mark(&http, session, fence, contest).await?,
                 Turn::NoQueues => self.take_by_recipe(&http, session, contest).await?,
@@ -306,15 +329,45 @@ impl Guard {
     /// # Errors
     /// As [`Http::send`].
     pub async fn is_held(&self) -> Result<bool> {
-        let (world, options) = (self.http.world(), beyond(0, Duration::ZERO));
-        let get = || async {
-            match self.http.kv_get(&self.key, &options).await {
-                Err(Error::Retry(_)) => self.keeper.http().kv_get(&self.key, &options).await,
+        let options = beyond(0, Duration::ZERO);
+        let read = self.persist(limits::LOCK_FAREWELL, |http| http.kv_get(&self.key, &options));
+        Ok(read.await?.data.and_then(|pair| pair.session) == Some(self.keeper.session().to_string()))
+    }
+
+    /// Reads the record of this lock's job, linearizably. It tries for `patience`, unless the session is lost.
+    #[doc(hidden)]
+    pub async fn job_runs(&self, patience: Duration) -> Result<JobRuns> {
+        self.unless_lost(self.persist(patience, |http| http.job_runs(&self.key))).await
+    }
+
+    /// Records a successful run of this lock's job with the fence. It tries for `patience`, unless the session is lost.
+    #[doc(hidden)]
+    pub async fn record_run(&self, run: &NewJobRun, patience: Duration) -> Result<()> {
+        let fence = self.fence.ok_or_else(|| self.http.lacks_campaigns())?;
+        self.unless_lost(self.persist(patience, |http| http.job_record(&self.key, fence, run))).await
+    }
+
+    /// Repeats a request after errors that can pass. It also tries the keeper's connection, because the agent may have
+    /// no room for a new one.
+    async fn persist<'a, T, F>(&'a self, patience: Duration, request: impl Fn(&'a Http) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        let attempt = || async {
+            match request(&self.http).await {
+                Err(Error::Retry(_)) => request(self.keeper.http()).await,
                 response => response,
             }
         };
-        let read = persist(world, world.clock.now() + limits::LOCK_FAREWELL, get);
-        Ok(read.await?.data.and_then(|pair| pair.session) == Some(self.keeper.session().to_string()))
+        persist(self.http.world(), self.http.now() + patience, attempt).await
+    }
+
+    async fn unless_lost<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            biased;
+            response = request => response,
+            loss = self.keeper.lost() => Err(Error::Unknown(format!("the lock is lost: {loss}"))),
+        }
     }
 
     /// Releases the lock and ends the session. Returns `false` if the lock was already lost, or if the request had to

@@ -9,10 +9,11 @@ use uuid::Uuid;
 use super::contend::Contest;
 use super::http::{Http, Request};
 use super::kv::key_after;
+use super::path::Path;
 use super::retry::left;
 use crate::api::lock::{Granted, Lock};
 use crate::error::{Error, Result};
-use crate::limits::{LOCK_RETRY, LOCK_TURN};
+use crate::limits::{LOCK_RETRY, LOCK_TURN, LOCK_UNFIT_RETRY};
 
 const ROUTE: &str = "/v1/lock/";
 
@@ -27,6 +28,13 @@ pub enum Turn {
     NoQueues,
 }
 
+/// The service instance that has the tag `leader` while a session holds the lock (G7).
+pub(super) struct NamedInstance {
+    pub id: String,
+    /// Hears each refusal because the instance is unhealthy, or not in the catalog yet.
+    pub on_unfit: Box<dyn Fn(&Error) + Send + Sync>,
+}
+
 impl Http {
     /// Waits in the queue of a lock. It is safe to repeat this, because a session has only one place. If the future is
     /// dropped, the session leaves the queue.
@@ -34,14 +42,32 @@ impl Http {
     /// # Errors
     /// As [`Http::send`], and errors of the server. `Unknown` if the session may hold the lock or wait for it.
     pub async fn lock_queue(&self, key: &str, session: Uuid, wait: Duration) -> Result<Turn> {
-        let path = format!("{}?session={session}&wait={}ms", key_after(ROUTE, key), wait.as_millis());
-        let mut request = Request::new(Method::PUT, path);
+        self.lock_queue_for(key, session, wait, None).await
+    }
+
+    async fn lock_queue_for(
+        &self,
+        key: &str,
+        session: Uuid,
+        wait: Duration,
+        instance: Option<&NamedInstance>,
+    ) -> Result<Turn> {
+        let mut path =
+            Path::with_query(format!("{}?session={session}&wait={}ms", key_after(ROUTE, key), wait.as_millis()));
+        if let Some(instance) = instance {
+            path = path.with("service", Some(&instance.id));
+        }
+        let mut request = Request::new(Method::PUT, path.into());
         request.patience += wait;
         let reply = self.send(request).await?;
         match reply.status {
             StatusCode::OK => self.decode_lock(&reply.body).map(|granted: Granted| Turn::Granted(granted.fence)),
             StatusCode::LOCKED => Ok(Turn::Held),
-            StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => Ok(Turn::NoQueues),
+            StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => match instance {
+                // Consul's recipe would take the lock without the name.
+                Some(_) => Err(self.lacks_campaigns()),
+                None => Ok(Turn::NoQueues),
+            },
             _ => Err(reply.error(self.address())),
         }
     }
@@ -104,11 +130,18 @@ struct QueueRequestOutcome {
 ///
 /// A place ends with the wait or the connection of its last request. So each request waits for two turns, and the next
 /// one starts after the first turn, on a second connection. If the agent has no room for it, the waiter keeps the first.
-pub(super) async fn wait_in_queue(http: Http, key: &str, session: Uuid, contest: &Contest<'_>) -> Result<(Turn, Http)> {
+pub(super) async fn wait_in_queue(
+    http: Http,
+    key: &str,
+    session: Uuid,
+    instance: Option<&NamedInstance>,
+    contest: &Contest<'_>,
+) -> Result<(Turn, Http)> {
     let world = contest.http.world();
     let send = |http: Http| {
         let wait = contest.left().min(2 * LOCK_TURN);
-        let request = async move { QueueRequestOutcome { turn: http.lock_queue(key, session, wait).await, http } };
+        let request =
+            async move { QueueRequestOutcome { turn: http.lock_queue_for(key, session, wait, instance).await, http } };
         (Box::pin(request), (wait > LOCK_TURN).then(|| world.clock.now() + LOCK_TURN))
     };
     let (mut request, mut due) = send(http);
@@ -136,6 +169,15 @@ pub(super) async fn wait_in_queue(http: Http, key: &str, session: Uuid, contest:
             // A server can end a wait early (G6).
             Ok(Turn::Held) if !contest.left().is_zero() => {}
             Ok(turn) => return Ok((turn, http)),
+            // The instance can still reach the catalog, or recover.
+            Err(error)
+                if let Some(instance) = instance
+                    && error.http_status() == Some(409)
+                    && !contest.left().is_zero() =>
+            {
+                (instance.on_unfit)(&error);
+                world.sleep(LOCK_UNFIT_RETRY.min(contest.left())).await;
+            }
             Err(error) => contest.wait_out(error).await?,
         }
         (request, due) = send(http);

@@ -171,7 +171,7 @@ impl<'a> ChildMonitor<'a> {
 /// Why a lease has run out although no renewal has failed.
 const WAS_PAUSED: &str = "this process did not run for a while";
 
-fn describe_exit(exit: Exit) -> String {
+pub fn describe_exit(exit: Exit) -> String {
     match exit {
         Exit::Code(code) => format!("exit code {code}"),
         Exit::Signal(signal) => format!("killed by signal {signal}"),

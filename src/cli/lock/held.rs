@@ -6,7 +6,7 @@ use crate::client::http::Http;
 use crate::client::keeper::{Keeper, Loss};
 use crate::client::lock::{Guard, Lock};
 use crate::client::semaphore::{Place, Semaphore};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::world::Instant;
 
 pub enum LockOrSemaphore {
@@ -26,6 +26,18 @@ impl LockOrSemaphore {
             1 => LockOrSemaphore::One(Lock::new(http, &format!("{prefix}/.lock")).session(name, ttl).into()),
             n => LockOrSemaphore::Several(Semaphore::new(http, prefix, n).session(name, ttl)),
         }
+    }
+
+    /// Makes a lock give this instance the tag `leader`. See [`Lock::for_instance`].
+    pub fn for_instance(self, id: &str, on_unfit: impl Fn(&Error) + Send + Sync + 'static) -> LockOrSemaphore {
+        let LockOrSemaphore::One(lock) = self else { unreachable!("-service is refused with -n above 1") };
+        LockOrSemaphore::One(lock.for_instance(id, on_unfit).into())
+    }
+
+    /// The lock of a job that runs once in a period.
+    pub fn lock(&self) -> &Lock {
+        let LockOrSemaphore::One(lock) = self else { unreachable!("-every is refused with -n above 1") };
+        lock
     }
 
     pub async fn acquire(
@@ -52,6 +64,12 @@ impl LockOrSemaphore {
 }
 
 impl HeldLockOrSlot {
+    /// The lock of a job that runs once in a period.
+    pub fn guard(&self) -> &Guard {
+        let HeldLockOrSlot::One(guard) = self else { unreachable!("-every is refused with -n above 1") };
+        guard
+    }
+
     pub fn key(&self) -> String {
         match self {
             HeldLockOrSlot::One(guard) => guard.key().to_string(),
