@@ -234,7 +234,7 @@ fn every_way_to_write_returns_the_refusal() {
         );
         assert!(matches!(writer().write(txn).await, Err(WriteError::Refused(Refusal::RolledBack(_)))));
         let no_session = WriteError::Refused(Refusal::SessionNotFound { session: ACCESSOR });
-        assert_eq!(writer().lock("app/l".into(), ACCESSOR, None).await, Err(no_session));
+        assert_eq!(writer().lock("app/l".into(), ACCESSOR, None, None).await, Err(no_session));
 
         let quota = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(1) };
         server.apply(Command::Cluster(quota)).await;
