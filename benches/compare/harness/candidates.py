@@ -92,6 +92,10 @@ class Candidates:
         errors = [f"{count:,} times: {message}\n" for message, count in self.errors.most_common(5)]
         return Failure(f"{what}\n{''.join([*errors, *self.other_lines])}".strip())
 
+    def check_running(self) -> None:
+        if self.process.poll() is not None:
+            raise self.failure(f"the candidates' process has ended with status {self.process.returncode}")
+
     def send(self, command: str, candidate: Candidate) -> None:
         try:
             print(command, candidate.name, candidate.election, candidate.server, file=self.input, flush=True)

@@ -9,6 +9,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field
+from urllib.error import HTTPError
 
 from lib.harness import call
 
@@ -22,7 +23,7 @@ from harness.report import duration, ratio
 from harness.support import Failure, progress, wait_for
 from harness.zookeeper import ZooKeeper
 
-SIZES = {"elections": 1000, "resignations": 100, "crashes": 30}
+SIZES = {"elections": 1000, "resignations": 60, "crashes": 30}
 SYSTEMS = ("quorate", "etcd", "ZooKeeper")
 # The candidates of one election.
 RIVALS = 10
@@ -34,7 +35,7 @@ START_RATE = 200
 # A client of ZooKeeper has three open files and two threads, and a process has limits for both.
 CANDIDATES_PER_PROCESS = 2000
 # Lets the last leader queue again before the next one resigns, in seconds.
-RESIGNATION_PAUSE = 0.05
+RESIGNATION_PAUSE = 0.15
 
 
 @dataclass
@@ -89,8 +90,16 @@ class Campaigns(Contest):
     command = (str(GENERATOR), "candidates", "quorate", f"{TTL}s")
 
     def count(self, elections: set[str]) -> int:
-        locks = (call("GET", f"http://{self.cluster.servers[0]}:{self.port}/v1/lock/{key}") for key in elections)
-        return sum(bool(lock["Session"]) + len(lock["Queue"]) for lock in locks)
+        return sum(map(self.rivals, elections))
+
+    def rivals(self, election: str) -> int:
+        try:
+            lock = call("GET", f"http://{self.cluster.servers[0]}:{self.port}/v1/lock/{election}")
+        except HTTPError as error:
+            if error.code == 404:
+                return 0
+            raise
+        return bool(lock["Session"]) + len(lock["Queue"])
 
 
 class EtcdElections(Contest):
@@ -243,7 +252,10 @@ def measure_crowd(bench: Bench, contest: Contest) -> list[float]:
             progress(f"{cluster.name}: {duration(rounds[-1])} of CPU each second")
 
         # A system that has lost candidates or changed leaders has done other work than the others.
-        count = contest.count({candidate.election for candidate in candidates})
+        for process in processes:
+            process.check_running()
+        keys = {candidate.election for candidate in candidates}
+        (count,) = cluster.wait_for("the number of candidates", lambda: [contest.count(keys)])
         changes = sum(process.wins.qsize() for process in processes) - wins
         if count != len(candidates) or wins < elections or changes:
             state = f"{count:,} candidates, {wins:,} leaders and {changes:,} changes of a leader"
