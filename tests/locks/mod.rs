@@ -6,7 +6,7 @@
 mod client;
 mod command;
 mod faults;
-mod holder;
+pub mod holder;
 mod permissions;
 mod recipes;
 mod semaphore;

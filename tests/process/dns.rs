@@ -22,7 +22,7 @@ fn question(name: &str, kind: Rtype) -> Vec<u8> {
 }
 
 /// Asks in a datagram. Repeats it, because a datagram can be lost.
-fn ask(port: u16, name: &str, kind: Rtype) -> Message<Bytes> {
+pub(super) fn ask(port: u16, name: &str, kind: Rtype) -> Message<Bytes> {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut buffer = vec![0; 65_535];
@@ -42,7 +42,7 @@ fn ask_over(stream: &mut TcpStream, name: &str, kind: Rtype) -> Message<Bytes> {
     Message::from_octets(Bytes::from(reply)).unwrap()
 }
 
-fn addresses(reply: &Message<Bytes>) -> Vec<Ipv4Addr> {
+pub(super) fn addresses(reply: &Message<Bytes>) -> Vec<Ipv4Addr> {
     let mut found: Vec<_> =
         reply.answer().unwrap().limit_to::<A>().map(|record| record.unwrap().data().addr()).collect();
     found.sort();

@@ -34,6 +34,7 @@ mod http_settings;
 mod https;
 mod lifecycle;
 mod listeners;
+mod lock_flags;
 mod login;
 mod managed;
 mod mesh;
