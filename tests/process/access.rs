@@ -117,6 +117,7 @@ fn example(method: &str, path: &str, ids: &Value, column: usize) -> (String, Str
         "/v1/agent/monitor" => ("", "?loglevel=x"),
         "/v1/agent/maintenance" => ("", "?enable=false"),
         path if path.starts_with("/v1/agent/service/maintenance") => ("", "?enable=false"),
+        path if path.starts_with("/v1/job/") && method != "GET" => (r#"{"Began": 1, "PeriodMs": 1}"#, "?fence=1"),
         path if path.starts_with("/v1/lock/") => {
             return (format!("{path}?wait=0s&session={}", id("session")), String::new());
         }

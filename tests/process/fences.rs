@@ -77,8 +77,11 @@ fn every_route_refuses_a_fence_that_it_cannot_honour() {
         if !route.declares("lock") {
             queries.push("lock=job&fence=1");
         }
-        // There, it names the hold that ends.
-        if (route.method.as_str(), route.path) != ("DELETE", "/v1/lock/{*key}") {
+        // There, the path names the lock of the fence.
+        if !matches!(
+            (route.method.as_str(), route.path),
+            ("DELETE", "/v1/lock/{*key}") | ("PUT" | "DELETE", "/v1/job/{*key}")
+        ) {
             queries.push("fence=1");
         }
         for query in queries {
