@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::catalog::{CheckRow, CheckStatus, Service, ServiceRow, node_key};
 use super::declared::TableDeclaration;
+use super::footprint::CollectionFootprint;
 use super::index::OrdSet;
 use super::lifecycle::{
     AtQuota, OnBackup, OnConsulImport, OnPromotion, OnReplication, OnRestore, RebuiltBy, TableLifecycle,
@@ -83,6 +84,10 @@ stored!(Candidacy, "candidacy", version 13);
 
 impl TableRow for Candidacy {
     const TABLE: u8 = table::id::CANDIDACIES;
+
+    fn overhead(&self) -> u64 {
+        self.terms.overhead()
+    }
 }
 
 pub(super) static CANDIDACIES: TableDeclaration<Candidacy> = TableDeclaration {

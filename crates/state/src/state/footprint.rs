@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::acl::AclGrants;
+use super::campaign::CampaignTerms;
 use super::catalog::{Check, Node, Service};
 use super::config::StoredConfigEntry;
 use super::declared::DeclaredTable;
@@ -18,10 +19,9 @@ pub(super) const fn row_overhead(table: u8) -> u64 {
     match table {
         id::COORDINATES | id::ETCD_LEASES => 100,
         id::USER_ROLES | id::DRAFT_BASES | id::PROTECTIONS | id::IDENTITIES => 130,
-        id::ETCD_KEYS | id::DRAFT_KEYS => 170,
+        id::ETCD_KEYS | id::DRAFT_KEYS | id::JOB_RUNS => 170,
         id::KV => 180,
-        id::VERSIONS => 240,
-        id::CANDIDACIES => 400,
+        id::VERSIONS | id::CANDIDACIES => 240,
         id::REVOKED_HOLDS | id::RULES | id::QUERIES | id::AUTH_METHODS | id::USERS => 280,
         id::POLICIES | id::ROLES | id::BINDING_RULES | id::DRAFTS | id::RULE_CHANGES => 350,
         id::SESSIONS | id::TOKENS => 440,
@@ -99,6 +99,14 @@ impl CollectionFootprint for Check {
 impl CollectionFootprint for Session {
     fn overhead(&self) -> u64 {
         (self.node_checks.len() + self.service_checks.len()) as u64 * (TEXT + LINK)
+    }
+}
+
+/// A value and an instance each have an entry in an index. That of the instance has a copy of its service's name.
+impl CollectionFootprint for CampaignTerms {
+    fn overhead(&self) -> u64 {
+        let of_value = if self.value.is_some() { TEXT + LINK } else { 0 };
+        of_value + self.instance.as_ref().map_or(0, |instance| TEXT + LINK + instance.service.len() as u64)
     }
 }
 
