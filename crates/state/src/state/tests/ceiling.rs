@@ -105,6 +105,7 @@ fn no_command_adds_to_a_state_at_its_ceiling_and_each_that_adds_says_so() {
     (0..MIN_RESERVE / (128 * KIB) as u64).for_each(|number| must(&mut state, policy(number.into())));
     let retained = |state: &State| with_quota(state, 1).occupancy().unwrap().retained;
     for (_, command) in commands("mark-own") {
+        let command = super::lifecycle::with_current_fence(&state, command);
         let (before, mut full) = (retained(&state), with_quota(&state, 1));
         let _ = apply(&mut full, command.clone());
         let (is_exempt, may_grow) = (!state.meets_ceiling(&command), state.may_grow(&command));

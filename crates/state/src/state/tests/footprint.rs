@@ -1,9 +1,12 @@
 //! Compares the footprint of each table with what the allocator hands out for it.
 
+use std::time::Duration;
+
 use quorate_testkit::memory::{CountingAllocator, Measurement};
 
 use super::lifecycle::{commands, empty, must, run};
 use super::*;
+use crate::state::campaign::{Campaign, CampaignInstance, CampaignTerms};
 use crate::state::catalog::{Check, Node, Service};
 use crate::state::tables::TABLES;
 
@@ -90,6 +93,60 @@ fn long_names_and_short_lists_count() {
 #[test]
 fn long_lists_count() {
     assert_eq!(assert_footprints(&wide_rows(30)), 5);
+}
+
+/// Candidates that wait for one lock. A length of zero leaves out the instance or the value.
+fn candidates(service_length: usize, value_length: usize) -> State {
+    let (mut state, service) = (empty(), "s".repeat(service_length));
+    must(&mut state, register("n"));
+    let mut terms = CampaignTerms { lock: "lock".into(), value: None, instance: None };
+    terms.value = (value_length > 0).then(|| vec![0; value_length].into());
+    if service_length > 0 {
+        let registration = CatalogRegistration {
+            node: Node { name: "n".into(), ..Node::default() },
+            skip_node: true,
+            service: Some(Service { id: "i".into(), name: service.clone(), ..Service::default() }),
+            checks: Vec::new(),
+        };
+        must(&mut state, Command::Register(registration.into()));
+        terms.instance = Some(CampaignInstance { node: "n".into(), id: "i".into(), service });
+    }
+    for number in 0..ROWS {
+        let id = Uuid::from_slice(name(number).repeat(2).as_bytes()).unwrap();
+        let session = Session { node: "n".into(), ttl: Duration::from_secs(15), exact: true, ..Session::default() };
+        must(&mut state, Command::SessionCreate { id, session });
+        must(&mut state, Command::Campaign(Campaign { session: id, terms: terms.clone(), wait: None }.into()));
+    }
+    state
+}
+
+#[test]
+fn campaigns_count_their_values_and_the_names_of_their_services() {
+    for (service, value) in [(0, 0), (0, 20), (8, 0), (8, 20), (200, 20), (8, crate::limits::MAX_CAMPAIGN_VALUE)] {
+        // The sessions, the waiters and the campaigns.
+        assert_eq!(assert_footprints(&candidates(service, value)), 3);
+    }
+}
+
+#[test]
+fn the_runs_of_jobs_count() {
+    let mut state = empty();
+    must(&mut state, register("n"));
+    let session = Uuid::max();
+    must(
+        &mut state,
+        Command::SessionCreate { id: session, session: Session { node: "n".into(), ..Session::default() } },
+    );
+    for number in 0..ROWS {
+        let lock = Key::from(&*name(number));
+        must(&mut state, Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO });
+        must(
+            &mut state,
+            Command::RecordRun { lock: lock.clone(), run: JobRun { node: "n".into(), ..JobRun::default() }.into() },
+        );
+        must(&mut state, Command::KvDelete { key: lock, cas: None });
+    }
+    assert_eq!(assert_footprints(&state), 1);
 }
 
 #[test]

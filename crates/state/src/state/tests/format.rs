@@ -9,6 +9,7 @@ use uuid::Uuid;
 use super::*;
 use crate::codec::{self, Stored};
 use crate::coordinate::Coordinate;
+use crate::state::campaign::{Campaign, CampaignInstance, CampaignTerms};
 use crate::state::catalog::CheckRow;
 use crate::state::history::HistoryLimits;
 use crate::state::requests::IncarnationRow;
@@ -695,4 +696,36 @@ fn rollouts_keep_their_bytes() {
             "042ebb0ba100001f090161016800"
         ]
     );
+}
+
+#[test]
+fn campaigns_and_runs_of_jobs_keep_their_bytes() {
+    let instance = CampaignInstance { node: "n".into(), id: "i".into(), service: "s".into() };
+    let terms = CampaignTerms { lock: "l".into(), value: Some("v".into()), instance: Some(instance) };
+    let bare = CampaignTerms { lock: "l".into(), value: None, instance: None };
+    let run = JobRun { began: 1, ended: 2, period: Duration::from_secs(3), node: "n".into(), fence: 300 };
+    let commands = [
+        Command::Campaign(Campaign { session: id(), terms: terms.clone(), wait: None }.into()),
+        Command::Campaign(Campaign { session: id(), terms: bare, wait: Some(Duration::from_secs(9)) }.into()),
+        Command::Resign { lock: "l".into(), session: id() },
+        Command::RecordRun { lock: "l".into(), run: run.clone().into() },
+        Command::ForgetRun { lock: "l".into(), fence: 300 },
+    ];
+    let pinned = [
+        "04084a97c5000027100102030405060708090a0b0c0d0e0f10016c01017601016e016901730000",
+        "04449479e9000027100102030405060708090a0b0c0d0e0f10016c000001090000",
+        "04b54505a0000028016c100102030405060708090a0b0c0d0e0f1000",
+        "049f23285e000029016c01020300016efb2c0100",
+        "045e83638200002a016cfb2c0100",
+    ];
+    for (command, hex) in commands.into_iter().zip(pinned) {
+        assert_eq!(command.first_version(), 13, "{command:?}");
+        check(entry(command), hex);
+    }
+    check(run, "0d9a5449b401020300016efb2c01");
+
+    let candidacy = "0d689294b6016c01017601016e016901730100";
+    let row: crate::state::campaign::Candidacy = codec::decode(&bytes(candidacy)).unwrap();
+    assert_eq!((&row.terms, row.needs_validation), (&terms, false));
+    check(row, candidacy);
 }

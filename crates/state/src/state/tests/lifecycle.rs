@@ -11,6 +11,7 @@ use crate::secret::Secret;
 use crate::state::acl::{
     AclChange, AclExtension, AclPolicy, AclRole, AclToken, AuthMethod, BindingRule, IdentityChange, TokenPrincipal,
 };
+use crate::state::campaign::{Campaign, CampaignTerms};
 use crate::state::catalog::{Check, Node, Service};
 use crate::state::config::{ConfigChange, StoredConfigEntry};
 use crate::state::declared::{DeclaredTable, LifecycleDecisions, RestoreKind};
@@ -39,7 +40,16 @@ fn uuid(mark: &str, number: u8) -> Uuid {
 }
 
 pub(super) fn run(state: &mut State, command: Command) -> Result<CommandReply, Refusal> {
+    let command = with_current_fence(state, command);
     state.apply(1, &entry(command), &mut Vec::new()).reply
+}
+
+/// Gives the record of a run the fence of its lock, which [`commands`] cannot know.
+pub(super) fn with_current_fence(state: &State, mut command: Command) -> Command {
+    if let Command::RecordRun { lock, run } = &mut command {
+        run.fence = state.kv.holder(lock).map_or(0, |holder| holder.fence);
+    }
+    command
 }
 
 pub(super) fn must(state: &mut State, command: Command) {
@@ -90,6 +100,9 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         wait,
     };
     let exact = Session { exact: true, ttl: Duration::from_secs(9), lock_delay: Duration::ZERO, ..session.clone() };
+    let elected = Key::from(format!("{mark}/elected").as_str());
+    let terms = CampaignTerms { lock: elected.clone(), value: Some("v".into()), instance: None };
+    let job_run = JobRun { began: 1, ended: 2, period: Duration::from_secs(9), node: name.clone(), fence: 0 };
     let root = CaRoot {
         id: name.clone(),
         name: name.clone(),
@@ -214,6 +227,9 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::WAITERS, lock("held", 3, Duration::from_secs(9))),
         (id::DELAYS, lock("delayed", 2, Duration::ZERO)),
         (id::DELAYS, Command::SessionDestroy { id: uuid(mark, 2) }),
+        (id::SESSIONS, Command::SessionCreate { id: uuid(mark, 5), session: exact.clone() }),
+        (id::CANDIDACIES, Command::Campaign(Campaign { session: uuid(mark, 5), terms, wait: None }.into())),
+        (id::JOB_RUNS, Command::RecordRun { lock: elected, run: job_run.into() }),
         (id::SESSIONS, Command::SessionCreate { id: uuid(mark, 4), session: exact }),
         (id::KV, lock("revoked", 4, Duration::ZERO)),
         (id::REVOKED_HOLDS, Command::SessionDestroy { id: uuid(mark, 4) }),
@@ -488,6 +504,7 @@ fn every_table_has_a_bound_in_bytes() {
     let mut state = empty();
     let mut stopped = BTreeSet::new();
     for (_, command) in commands(OWN) {
+        let command = with_current_fence(&state, command);
         for (table, _) in tables().filter(|(table, _)| crate::state::bounds::ceiling(*table, 1).is_some()) {
             let mut full = state.clone();
             let mut touched = Vec::new();

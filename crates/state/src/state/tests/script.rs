@@ -35,9 +35,10 @@
 //! keep         changes                 keeps a copy of the state; shows the changes since then
 //! reload                               continues with a state that was loaded from rows
 //! ```
-//! `script/folder.rs` has more. A write prints its response, the revision after it, and the keys whose waiting reads it
-//! wakes. After every command, the test checks the digest.
+//! The files in `script/` have more. A write prints its response, the revision after it, and the keys whose waiting reads
+//! it wakes. After every command, the test checks the digest.
 
+mod campaign;
 mod folder;
 
 use std::error::Error;
@@ -73,11 +74,12 @@ impl goldenscript::Runner for Runner {
         let mut args = line.consume_args();
         let output = match line.name.as_str() {
             "versions" | "drafts" | "reports" | "folder" => folder::read(&self.state, &line.name, &mut args)?,
+            "candidacy" | "leader" | "runs" => campaign::read(&self.state, &line.name, &mut args),
             "rule" | "drop-rule" | "erase" | "push" | "upload" | "publish" | "merge" | "discard" | "report"
             | "keep-history" | "put" | "delete" | "delete-tree" | "fenced" | "lock" | "call-off" | "let-go"
             | "pass" | "acquire" | "release" | "session" | "destroy" | "expire" | "node" | "service" | "check"
             | "deregister" | "txn" | "query" | "requery" | "drop-query" | "autopilot" | "place" | "upgrade"
-            | "configure" => {
+            | "configure" | "campaign" | "resign" | "record" | "forget" => {
                 let request = request(&mut args)?;
                 let fence = fence(&mut args)?;
                 let command = match (folder::annotation(&mut args)?, command(&line.name, &mut args)?) {
@@ -127,7 +129,9 @@ impl goldenscript::Runner for Runner {
             "queue" => {
                 let lock = Key::from(args.next_pos().ok_or("of what?")?);
                 let show = |(position, waiter): (u64, &std::sync::Arc<queue::LockWaiter>)| {
-                    format!("{} at {position} until {} ms\n", name_of(waiter.session), waiter.until.0)
+                    let until =
+                        if waiter.until.0 == u64::MAX { "its end".into() } else { format!("{} ms", waiter.until.0) };
+                    format!("{} at {position} until {until}\n", name_of(waiter.session))
                 };
                 self.state.queues().of(&lock).map(show).collect()
             }
@@ -370,6 +374,7 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
     let flags = args.parse_key("flags")?.unwrap_or(0);
     Ok(match name {
         _ if folder::WRITES.contains(&name) => folder::change(name, args)?,
+        _ if campaign::WRITES.contains(&name) => campaign::change(name, args)?,
         "put" => {
             let key = Key::from(args.next_pos().unwrap_or(""));
             Command::KvSet { key, value: value(args), flags, cas }
@@ -743,4 +748,14 @@ fn cluster_scripts() {
 #[test]
 fn folder_scripts() {
     run("folder");
+}
+
+#[test]
+fn campaign_scripts() {
+    run("campaign");
+}
+
+#[test]
+fn job_scripts() {
+    run("job");
 }

@@ -1,4 +1,4 @@
-//! An entry for each refusal of format 9, with a state that refuses it.
+//! An entry for each refusal of format 9 and for some later ones, with a state that refuses it.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -10,6 +10,7 @@ use crate::codec::{self, Stored};
 use crate::limits::*;
 use crate::secret::Secret;
 use crate::state::acl::{self, AclGrants, AclPolicy, AclRole, AclToken, AuthMethod, BindingRule, TemplatedPolicy};
+use crate::state::campaign::{Campaign, CampaignInstance, CampaignTerms};
 use crate::state::catalog::{Check, CheckStatus, Node, Service};
 use crate::state::config::{ConfigChange, StoredConfigEntry};
 use crate::state::folder::{
@@ -59,6 +60,7 @@ pub static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
         znodes,
         bounds,
         merges,
+        campaigns,
     ];
     let mut script = Script::default();
     for area in areas {
@@ -690,4 +692,32 @@ fn znodes(script: &mut Script) {
     }
     script.refuses(import("/a", |it| it.czxid = 2));
     script.refuses(import("/a", |it| it.data = Some(Bytes::from(above(MAX_VALUE_CEILING)).into())));
+}
+
+fn campaigns(script: &mut Script) {
+    let campaign = |session, lock: &str, value: Option<String>, service: Option<&str>| {
+        let instance = service.map(|name| CampaignInstance { node: "n".into(), id: name.into(), service: name.into() });
+        let terms = CampaignTerms { lock: lock.into(), value: value.map(Bytes::from), instance };
+        Command::Campaign(Campaign { session, terms, wait: None }.into())
+    };
+    let instance = |name: &str, tag: &str| {
+        let service = Service { id: name.into(), name: name.into(), tags: vec![tag.into()], ..Service::default() };
+        let node = Node { name: "n".into(), ..Node::default() };
+        let registration = CatalogRegistration { node, skip_node: true, service: Some(service), checks: Vec::new() };
+        Command::Register(registration.into())
+    };
+    script.state.upgrade(13, false);
+    let other = Uuid::from_u128(0xc);
+    for id in [B, other] {
+        script.given(session(id, |it| (it.exact, it.ttl) = (true, Duration::from_secs(15))));
+    }
+    script.given(instance("db", "primary"));
+    script.given(instance("web", "leader"));
+    script.given(campaign(B, "l", None, Some("db")));
+    script.refuses(campaign(B, "l", None, None));
+    script.refuses(campaign(A, "l", None, None));
+    script.refuses(campaign(other, "l", Some(above(MAX_CAMPAIGN_VALUE)), None));
+    script.refuses(campaign(other, "l", None, Some("gone")));
+    script.refuses(campaign(other, "m", None, Some("db")));
+    script.refuses(campaign(other, "m", None, Some("web")));
 }
