@@ -12,6 +12,7 @@ mod automation;
 mod autopilot;
 mod cache;
 mod callers;
+mod campaigns;
 mod catch_up;
 mod chunks;
 mod client;
@@ -137,6 +138,8 @@ cases! {
     callers: requests_beside_revocations reused_request_ids repeated_bootstrap;
     catch_up: one_snapshot_beside_writes trailing_logs_spare_a_snapshot unreadable_log_for_a_follower
         snapshot_that_does_not_fit;
+    campaigns: routine_requests_write_no_entry candidates_outlive_their_agent_and_the_raft_leader
+        an_instance_that_leaves_keeps_its_successor_waiting campaigns_and_jobs_wait_for_cluster_version_13;
     chunks: lists_in_chunks;
     diversion: clients_of_a_full_disk clients_of_a_stalled_disk clients_behind_a_cut clients_in_an_election
         clients_without_any_leader;

@@ -50,6 +50,9 @@ pub(super) async fn run(t: &Testbed, size: u64) -> Checked<Vec<Sample>> {
     run.measure("an idle minute of a server", t.sleep(65.0)).await;
 
     t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN, EVERY_NODE, &rows::services(&names)]).await?;
+    for name in &unrelated {
+        rows::elect(&t.at("a1"), &format!("{name}/leader"), &format!("&service=local-{name}")).await?;
+    }
     let watched = &unrelated[..(size / ROWS_PER_WATCHER) as usize];
     let mut watchers = Vec::new();
     for target in watched.iter().map(|name| format!("/v1/agent/service/local-{name}")) {
@@ -72,6 +75,7 @@ pub(super) async fn run(t: &Testbed, size: u64) -> Checked<Vec<Sample>> {
     run.watches(&mut zookeeper).await?;
     run.reads().await;
     run.beside_neighbours().await?;
+    run.campaign().await?;
     run.zookeeper(&mut zookeeper).await?;
     run.generated().await?;
     // Each stream would send its progress meanwhile.
@@ -225,6 +229,24 @@ impl Run<'_> {
         let (token, _) =
             server.create_token(&format!(r#"{all} etcd_key_prefix "row-007" {{ policy = "read" }}"#)).await?;
         server.with(&token).refuses("POST /v3/kv/put", put, "permission denied").await
+    }
+
+    /// A term of an instance, which runs a job.
+    async fn campaign(&mut self) -> Checked {
+        let (agent, lock) = (self.t.at("a1"), format!("{OWN}/leader"));
+        let service = format!("&service=local-{OWN}");
+        let (candidate, fence) =
+            self.measure("a new candidate and its grant", rows::elect(&agent, &lock, &service)).await?;
+        let renewal = format!("/v1/lock/{lock}?ttl=1h{service}&candidate={candidate}");
+        self.measure("a routine request of a campaign", agent.put(&renewal, "address".into())).await?;
+        self.request(&agent, &format!("GET /v1/health/service/local-{OWN}?tag=leader"), Value::Null).await?;
+        let record = format!("/v1/job/{lock}?fence={fence}");
+        self.measure("the record of a run", agent.put(&record, rows::run_of_job())).await?;
+        self.request(&agent, &format!("GET /v1/job/{OWN}/?recurse"), Value::Null).await?;
+        self.measure("forgetting a run", agent.delete(&record)).await?;
+        let rule = json!({"Versions": 3});
+        self.request(&self.t.at("s1"), &format!("PUT /v1/folder/rule/{OWN}/"), rule).await?;
+        self.measure("a resignation", agent.delete(&format!("/v1/lock/{lock}?candidate={candidate}"))).await.map(drop)
     }
 
     async fn zookeeper(&mut self, writer: &mut Session<'_>) -> Checked {

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_model::{JWT, PUBLIC_KEY, status};
+use quorate_model::{JWT, PUBLIC_KEY, status, text};
 use serde_json::{Value, json};
 
 use crate::Checked;
@@ -32,7 +32,20 @@ pub fn registration(node: &str, name: &str, status: &str) -> Value {
     })
 }
 
-/// Creates a row of each kind with this name. The keys are `NAME` and `NAME/key`.
+/// Makes a new candidate the holder of a free lock. Returns its secret and its fence.
+pub async fn elect(client: &Client<'_>, lock: &str, parameters: &str) -> Checked<(String, Value)> {
+    let target = format!("/v1/lock/{lock}?ttl=1h{parameters}&candidate=");
+    let candidate = text(&client.put(&target, "address".into()).await?["Candidate"]).to_owned();
+    let fence = client.put(&format!("{target}{candidate}"), "address".into()).await?["Fence"].take();
+    Ok((candidate, fence))
+}
+
+/// The record of a job's run.
+pub fn run_of_job() -> Value {
+    json!({"Began": 1, "PeriodMs": 60_000})
+}
+
+/// Creates a row of each kind with this name. The keys are `NAME`, `NAME/key` and `NAME/job`.
 pub async fn create(t: &Testbed, zookeeper: &mut Session<'_>, name: &str) -> Checked {
     let server = t.at("s1");
     let mut sessions = Vec::new();
@@ -66,6 +79,8 @@ pub async fn create(t: &Testbed, zookeeper: &mut Session<'_>, name: &str) -> Che
         server.put(&target.replace("NAME", name), body).await?;
     }
     server.delete(&format!("/v1/kv/{name}/deleted")).await?;
+    let (_, fence) = elect(&server, &format!("{name}/job"), "").await?;
+    server.put(&format!("/v1/job/{name}/job?fence={fence}"), run_of_job()).await?;
     // The failure and the dropout of this host stay as incidents of an earlier rollout.
     server.delete(&format!("/v1/folder/report/row-failed/?host={name}")).await?;
     server.put("/v1/kv/row-failed/key", json!(name)).await?;
