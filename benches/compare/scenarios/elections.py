@@ -13,7 +13,6 @@ from urllib.error import HTTPError
 
 from lib.harness import call
 
-from harness.agents import Agents
 from harness.bench import Bench, Programs
 from harness.candidates import CURATOR, Candidate, Candidates, build_curator, curator_version
 from harness.cluster import Cluster
