@@ -45,8 +45,8 @@ const UNFIT_REPORT: Duration = Duration::from_secs(60);
 #[command(after_help = "Examples:\n  \
     quorate lock service/leader ./run.sh            runs on one host at a time\n  \
     quorate lock -n=3 pool ./worker                 runs up to three copies at a time\n  \
-    quorate lock -every=24h report ./report.sh      runs once a day, if all hosts have this line in their crontabs\n  \
-    quorate lock -service=db1 db ./primary.sh       leader.db.service.consul is the instance db1 while it runs\n  \
+    quorate lock -every=24h report ./report.sh      runs once a day, from the crontabs of all hosts\n  \
+    quorate lock -service=db1 db ./primary.sh       makes the instance db1 leader.db.service.consul\n  \
     quorate lock -timeout=10s -child-exit-code job './backup.sh && ./upload.sh'\n  \
     quorate lock -shell=false job rsync -a /data/ backup:/data/\n\n\
     The key of the lock is PREFIX/.lock. All commands with the same PREFIX need the same -n. \
