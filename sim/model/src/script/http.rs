@@ -282,8 +282,10 @@ impl<T: ScriptTarget> HttpRunner<T> {
                     after
                 }
                 Some((name, after)) if name.starts_with('.') => {
-                    substituted +=
-                        self.fields.get(&name[1..]).and_then(|value| value.as_str()).ok_or("no such field yet")?;
+                    match self.fields.get(&name[1..]).ok_or("no such field yet")? {
+                        serde_json::Value::String(text) => substituted += text,
+                        other => substituted += &other.to_string(),
+                    }
                     after
                 }
                 Some((number, after)) if number.parse::<u64>().is_ok() => {
