@@ -93,7 +93,8 @@ pub(super) fn repeat_later(
 impl Campaign<'_> {
     async fn run(&mut self) {
         let (started, patience) = (trace::now(), Duration::from_millis(self.client.rng.between(500, 6_000)));
-        let mut renewals = self.client.rng.below(5);
+        // Many terms end after their first response, whose lease has begun before the grant.
+        let mut renewals = *self.client.rng.pick(&[0, 0, 0, 1, 2, 3, 6]);
         while self.client.shared.storms() && (self.leads().is_some() || trace::now() < started + patience) {
             if let Some(instance) = &mut self.instance {
                 instance.flap(self.client).await;
