@@ -317,7 +317,8 @@ fn check_supervision(lock: &LockArgs, reason: Option<&ChildStopReason>, exit: Op
     let prefix = lock.prefix();
     match (reason, exit) {
         (Some(ChildStopReason::Lost(Loss::Ended)), _) if let Some(id) = &lock.service => bail!(
-            "Lost the lock at {prefix}: the instance {id:?} is unhealthy or gone, or its session was ended. CHILD was stopped"
+            "Lost the lock at {prefix}: the instance {id:?} is unhealthy or gone, or its session was ended. \
+             CHILD was stopped"
         ),
         (Some(ChildStopReason::Lost(loss)), _) => bail!("Lost the lock at {prefix}: {loss}. CHILD was stopped"),
         (Some(ChildStopReason::Late(cause)), _) => {

@@ -119,7 +119,8 @@ fn the_name_needs_permission_to_write_the_service() {
     admin.must("PUT", "/v1/agent/service/register", r#"{"ID": "db 1&a", "Name": "db"}"#);
     for (access, code, says) in [("read", 1, "Permission denied"), ("write", 0, "Released")] {
         let rules = format!(
-            r#"key "job/.lock" {{ policy = "write" }} session_prefix "" {{ policy = "write" }} service "db" {{ policy = "{access}" }}"#
+            r#"key "job/.lock" {{ policy = "write" }} session_prefix "" {{ policy = "write" }}
+            service "db" {{ policy = "{access}" }}"#
         );
         admin.put("/v1/acl/policy", json!({"Name": access, "Rules": rules}));
         let token = format!("-token={}", admin.create_token_with(json!({"Policies": [{"Name": access}]})).secret);
