@@ -95,7 +95,8 @@ impl<'a> Client<'a> {
                     if target.starts_with("/v3/") { (2379, "Authorization") } else { (8500, "X-Consul-Token") };
                 let (host, length) = (self.server.ip(), body.len());
                 let id = format!("X-Quorate-Request-Id: 20000000-0000-4000-8000-{repetition:012}/1\r\n");
-                let id = if target.ends_with("request-id") { &id } else { "" };
+                // The parameter only asks for the header. A write refuses a parameter that it does not know.
+                let (target, id) = target.strip_suffix("&request-id").map_or((&*target, ""), |target| (target, &*id));
                 let head = format!(
                     "{method} {target} HTTP/1.1\r\nHost: {host}\r\n{header}: {MANAGEMENT}\r\nConnection: close\r\n\
                      {id}Content-Length: {length}\r\n\r\n"
