@@ -123,8 +123,8 @@ fn candidates(service_length: usize, value_length: usize) -> State {
 #[test]
 fn campaigns_count_their_values_and_the_names_of_their_services() {
     for (service, value) in [(0, 0), (0, 20), (8, 0), (8, 20), (200, 20), (8, crate::limits::MAX_CAMPAIGN_VALUE)] {
-        // The sessions, the waiters and the campaigns.
-        assert_eq!(assert_footprints(&candidates(service, value)), 3);
+        // The sessions and the campaigns.
+        assert_eq!(assert_footprints(&candidates(service, value)), 2);
     }
 }
 
