@@ -163,7 +163,8 @@ impl LockArgs {
 
     /// Refuses missing arguments, and flags that do not fit together.
     fn check(&self) -> anyhow::Result<()> {
-        if self.prefix().is_empty() || self.child.is_empty() {
+        // A blank CHILD may be an unset variable. It would succeed, and so keep all hosts from running a periodic job.
+        if self.prefix().is_empty() || self.child.iter().all(|word| word.to_string_lossy().trim().is_empty()) {
             bail!("PREFIX and CHILD are missing: name the lock, and the program to run");
         }
         if self.n == 0 {
@@ -377,8 +378,9 @@ async fn give_up(
     if released {
         say(cx, lock, format_args!("Released {key}"))?;
     }
-    // If another client uses the key, or the agent does not respond, the key stays.
-    if wanted.remove().await.unwrap_or(false) {
+    // If another client uses the key, or the agent does not respond, the key stays. So does that of a service, whose
+    // election would end with it.
+    if lock.service.is_none() && wanted.remove().await.unwrap_or(false) {
         say(cx, lock, format_args!("Deleted the key: nobody uses it"))?;
     }
     Ok(released || was_held.with_context(|| format!("cannot tell whether {key} was held to the end"))?)

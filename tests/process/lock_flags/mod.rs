@@ -56,6 +56,15 @@ fn relay(agent: &Agent, intercept: impl Fn(&str) -> Option<(u16, String)> + Send
 }
 
 #[test]
+fn a_blank_child_is_no_successful_run() {
+    let agent = Agent::start(&["-dev"]);
+    for child in ["", " "] {
+        assert_eq!(agent.run(&["lock", "-every=24h", "job", child]).status.code(), Some(1), "{child:?}");
+    }
+    assert_eq!(stdout(&agent.run(&["lock", "-every=24h", "job", "echo ran"])), "ran\n");
+}
+
+#[test]
 fn bad_flags_are_refused_before_anything_is_done() {
     let agent = Agent::start(&["-dev"]);
     for (flags, says) in [

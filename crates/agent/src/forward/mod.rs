@@ -109,6 +109,8 @@ pub const ELSEWHERE: HeaderName = HeaderName::from_static("x-quorate-elsewhere")
 pub const ONCE: HeaderValue = HeaderValue::from_static("once");
 /// The header with the datacenters that a request has passed, its client's first.
 pub const ORIGIN: HeaderName = HeaderName::from_static("x-quorate-origin");
+/// Says that the client's own agent knows campaigns, and has forwarded the body of this one.
+pub const CAMPAIGN: HeaderName = HeaderName::from_static("x-quorate-campaign");
 
 /// Marks a request of a client agent for another datacenter. Request ids of this one mean nothing there.
 #[derive(Clone)]
@@ -288,7 +290,7 @@ impl Forwarder {
     }
 
     /// Sends a request to a server and returns its response. Tries other servers if nothing was done, or if a second
-    /// copy does no harm: of a read, of a renewal, or of a write with a request id of this agent. A
+    /// copy does no harm: of a read, of a renewal, of a campaign, or of a write with a request id of this agent. A
     /// [`BudgetClient`](crate::budget::BudgetClient) in the extensions of the head is charged for the queue of another
     /// datacenter.
     ///
@@ -301,7 +303,7 @@ impl Forwarder {
         // Decide whether the request may be repeated: it is harmless, or a write that gets a request id here.
         let harmless = [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method);
         let begun = self.inner.world.clock.now();
-        let harmless = harmless || head.uri.path().starts_with("/v1/session/renew/");
+        let harmless = harmless || head.uri.path().starts_with("/v1/session/renew/") || is_campaign(&head.uri);
         let (inner, whole) = (&*self.inner, matches!(content, ForwardedBody::Whole(_)));
         let write = (whole && !harmless && request_ids::applies_to(&head)).then(|| inner.open_write()).flatten();
         head.headers.extend(write.as_ref().map(OpenWrite::header));
@@ -509,6 +511,11 @@ impl ForwarderInner {
         self.world.spawn(connection.map(drop));
         Ok(link.insert((credentials_version, open)).1.clone())
     }
+}
+
+/// Whether a request campaigns or resigns. A second copy of it does no harm (G7).
+pub fn is_campaign(uri: &Uri) -> bool {
+    uri.path().starts_with("/v1/lock/") && (has_parameter(uri, "ttl") || has_parameter(uri, "candidate"))
 }
 
 fn has_parameter(uri: &Uri, name: &str) -> bool {

@@ -94,6 +94,10 @@ pub(super) fn waits_of(Parts { method, uri, .. }: &Parts, may_wait: bool, query:
     if method == Method::DELETE || (!may_wait && query.sent("index").all(|index| index == b"0")) {
         return 0;
     }
+    // A campaign is charged when it begins to wait, because the same request also renews a leader's lease.
+    if crate::forward::is_campaign(uri) {
+        return 0;
+    }
     1 + uri.path_and_query().map_or(0, |target| target.as_str().len()) / limits::WAIT_BYTES
 }
 

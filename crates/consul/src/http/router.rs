@@ -33,7 +33,7 @@ use super::{HttpCall, HttpContext, RequestOrigin, RoutedRequest, extract, on_its
 use crate::api::intention;
 use crate::api::phrase::INVALID_PATH;
 use crate::client::hidden::ANONYMOUS;
-use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
+use crate::forward::{AGENT, CAMPAIGN, ITSELF, ORIGIN, RELAYED, is_campaign};
 use crate::opaque::Opaque;
 use crate::serve::browser::HostCheck;
 use crate::serve::{ClientInfo, RequestHandler, browser};
@@ -85,6 +85,9 @@ impl RequestHandler for HttpRouter {
         // Only agents send these headers, and their requests do not come through this function.
         for internal in [ITSELF, AGENT, ORIGIN, RELAYED, POLL] {
             request.headers_mut().remove(internal);
+        }
+        if is_campaign(request.uri()) {
+            request.headers_mut().insert(CAMPAIGN, HeaderValue::from_static("1"));
         }
         let (config, method, path) = (&self.context.config, request.method(), request.uri().path());
         let now = || self.context.world.clock.now();

@@ -47,16 +47,22 @@ pub(super) fn on_command(
     match command {
         Command::KvSet { key, .. }
         | Command::KvDelete { key, .. }
-        | Command::KvAcquire { key, .. }
         | Command::KvRelease { key, .. }
-        | Command::LockQueue { lock: key, .. }
         | Command::LockCallOff { lock: key, .. }
         | Command::Resign { lock: key, .. }
         | Command::RecordRun { lock: key, .. }
         | Command::ForgetRun { lock: key, .. }
         | Command::LockRelease { lock: key, .. } => permissions.demand(AclResource::Key, key.as_bytes(), Write),
+        Command::KvAcquire { key, session, .. } | Command::LockQueue { lock: key, session, .. } => {
+            permissions.demand(AclResource::Key, key.as_bytes(), Write)?;
+            on_locking_session(state, permissions, *session)
+        }
         Command::Campaign(campaign) => {
             permissions.demand(AclResource::Key, campaign.terms.lock.as_bytes(), Write)?;
+            // A candidate's client has shown its secret instead.
+            if campaign.wait.is_some() {
+                on_locking_session(state, permissions, campaign.session)?;
+            }
             let instance = campaign.terms.instance.as_ref();
             instance.map_or(Ok(()), |instance| permissions.demand(AclResource::Service, &instance.service, Write))
         }
@@ -154,6 +160,10 @@ fn permit_part(
         return Err(denied);
     }
     match &operations[at] {
+        TxnOperation::Kv { key, verb: verb @ KvVerb::Lock { session, .. } } => {
+            on_key(permissions, key.as_bytes(), verb)?;
+            on_locking_session(state, permissions, *session)
+        }
         TxnOperation::Kv { key, verb } => on_key(permissions, key.as_bytes(), verb),
         TxnOperation::SessionDelete(id) => on_session(state, permissions, *id),
         TxnOperation::GetRanges(_)
@@ -298,6 +308,12 @@ fn on_edit(permissions: &CommandAuthorizer<'_>, edit: &KeyEdit) -> Result<(), Pe
 fn on_session(state: &State, permissions: &CommandAuthorizer<'_>, id: Uuid) -> Result<(), PermissionDenied> {
     let node = state.sessions().get(id).map(|row| &row.session.node);
     node.map_or(Ok(()), |node| on_node_name(state.catalog(), permissions, AclResource::Session, node))
+}
+
+/// Checks the permission to take a lock in the name of a session. An exact session ends with any key that it holds
+/// (G1.11), and its id is no secret. So only a client that may destroy it may give it a key.
+fn on_locking_session(state: &State, permissions: &CommandAuthorizer<'_>, id: Uuid) -> Result<(), PermissionDenied> {
+    if state.is_revocable(id) { on_session(state, permissions, id) } else { Ok(()) }
 }
 
 /// Checks the permission to write a node or its sessions, under the given name and under the registered one.

@@ -11,7 +11,7 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::catalog::{CheckRow, CheckStatus, Service, ServiceRow, node_key};
+use super::catalog::{CheckRow, CheckStatus, ServiceRow, node_key};
 use super::declared::TableDeclaration;
 use super::footprint::CollectionFootprint;
 use super::index::OrdSet;
@@ -51,7 +51,7 @@ impl CampaignInstance {
     }
 }
 
-/// What a session campaigns for. It cannot change while the session lives.
+/// What a session campaigns for. It cannot change during the campaign.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CampaignTerms {
     pub lock: Key,
@@ -172,10 +172,6 @@ fn service_entry(session: Uuid, row: &Candidacy) -> Option<(Key, Uuid)> {
     row.terms.instance.as_ref().map(|instance| (node_key(&instance.service), session))
 }
 
-fn has_own_leader_tag(service: &Service) -> bool {
-    service.tags.iter().any(|tag| tag.eq_ignore_ascii_case(LEADER_TAG))
-}
-
 /// Reads.
 impl State {
     pub fn candidacy(&self, session: Uuid) -> Option<&Candidacy> {
@@ -192,7 +188,7 @@ impl State {
     }
 
     /// The lock that elects the leader of a service, if sessions campaign for its instances.
-    fn lock_of_service(&self, service: &str) -> Option<&Key> {
+    pub(super) fn lock_of_service(&self, service: &str) -> Option<&Key> {
         let session = self.candidacies.by_service.group(node_key(service)).next()?;
         self.candidacy(*session).map(|row| &row.terms.lock)
     }
@@ -223,7 +219,7 @@ impl State {
 
     /// Whether an instance may get or keep a lock. As for any session, `serfHealth` does not count (G1.7).
     pub fn is_fit_to_lead(&self, instance: &CampaignInstance) -> bool {
-        self.catalog.service(&instance.node, &instance.id).is_some()
+        self.catalog.service(&instance.node, &instance.id).is_some_and(|row| row.service.name == instance.service)
             && self.critical_checks(instance).all(|row| row.check.id == SERF_HEALTH)
     }
 
@@ -247,6 +243,9 @@ impl State {
         self.check_campaign(*session, terms)?;
         let row = Candidacy { terms: terms.clone(), is_candidate: wait.is_none(), needs_validation: false };
         self.all_or_nothing(step, |state, step| {
+            if let Some(instance) = &terms.instance {
+                state.elect_by(&instance.service, &terms.lock)?;
+            }
             // The row comes first, because the queue may grant the lock at once.
             if state.candidacy(*session) != Some(&row) {
                 Arc::make_mut(&mut state.candidacies).insert(key_of(*session), row);
@@ -254,7 +253,9 @@ impl State {
                 // The session may hold the lock already.
                 step.holder_changes.push(*session);
             }
-            state.queue_for(&terms.lock, *session, *wait, step)
+            let reply = state.queue_for(&terms.lock, *session, *wait, step)?;
+            state.end_idle_campaign(*session, step);
+            Ok(reply)
         })
     }
 
@@ -272,31 +273,12 @@ impl State {
             // A later entry writes the value, and cannot be refused.
             self.check_unreviewed(&terms.lock)?;
         }
-        terms.instance.as_ref().map_or(Ok(()), |instance| self.check_instance(instance, &terms.lock))
-    }
-
-    /// Refuses an instance that cannot lead, or whose service gets its leader from elsewhere.
-    fn check_instance(&self, instance: &CampaignInstance, lock: &Key) -> Result<()> {
-        let service = instance.service.clone();
-        let row = self.catalog.service(&instance.node, &instance.id);
-        if !(row.is_some_and(|row| row.service.name == service) && self.is_fit_to_lead(instance)) {
-            return Err(Refusal::InstanceCannotLead { id: instance.id.clone() });
-        }
-        match self.lock_of_service(&service) {
-            Some(other) if other != lock => Err(Refusal::ServiceHasOtherLock { service, key: other.clone() }),
-            None if self.catalog.instances(&service).any(|row| has_own_leader_tag(&row.service)) => {
-                Err(Refusal::LeaderTagConflict { service })
+        match &terms.instance {
+            Some(instance) if !self.is_fit_to_lead(instance) => {
+                Err(Refusal::InstanceCannotLead { id: instance.id.clone() })
             }
             _ => Ok(()),
         }
-    }
-
-    /// Refuses an instance that calls itself the leader of a service whose leader is elected.
-    pub(super) fn check_leader_tag(&self, service: &Service) -> Result<()> {
-        if has_own_leader_tag(service) && self.lock_of_service(&service.name).is_some() {
-            return Err(Refusal::LeaderTagConflict { service: service.name.clone() });
-        }
-        Ok(())
     }
 
     /// Ends a candidate for good, and passes its lock on at once, also if its hold was revoked.
@@ -313,12 +295,27 @@ impl State {
             return;
         }
         for session in step.holder_changes.clone() {
-            let Some(row) = self.candidacy(session).filter(|row| row.is_candidate) else { continue };
-            let holds = self.kv.holder(&row.terms.lock).is_some_and(|holder| holder.session == session);
-            if !holds && self.queues.position_of(&row.terms.lock, session).is_none() {
+            if self.is_candidate(session) && self.is_idle(session) {
                 probe!("a release in its name ends a candidate");
                 self.revoke_session(session, step);
             }
+            self.end_idle_campaign(session, step);
+        }
+    }
+
+    /// Whether a session has a campaign, but neither holds nor awaits its lock.
+    fn is_idle(&self, session: Uuid) -> bool {
+        self.candidacy(session).is_some_and(|Candidacy { terms: CampaignTerms { lock, .. }, .. }| {
+            let holds = self.kv.holder(lock).is_some_and(|holder| holder.session == session);
+            !holds && self.queues.position_of(lock, session).is_none()
+        })
+    }
+
+    /// Ends the campaign of an ordinary session with its hold or its wait. The session may have other locks, which do not
+    /// depend on the instance.
+    pub(super) fn end_idle_campaign(&mut self, session: Uuid, step: &mut CommandExecution<'_>) {
+        if !self.is_candidate(session) && self.is_idle(session) {
+            self.end_campaign(session, step);
         }
     }
 
@@ -331,7 +328,7 @@ impl State {
         }
     }
 
-    /// Forgets the campaign of a session that ends. It must not have left its queue yet.
+    /// Forgets the campaign of a session.
     pub(super) fn end_campaign(&mut self, session: Uuid, step: &mut CommandExecution<'_>) {
         if self.candidacy(session).is_none() {
             return;
@@ -351,7 +348,7 @@ impl State {
         let publishers = self.candidacies.publishers.range((prefix.clone(), Uuid::nil())..);
         let inside = publishers.take_while(|(lock, _)| lock.as_bytes().starts_with(prefix.as_bytes()));
         for session in Vec::from_iter(inside.map(|(_, session)| *session)) {
-            let Some(row) = self.candidacy(session).cloned() else { continue };
+            let Some(row) = self.candidacy(session).filter(|row| !row.needs_validation).cloned() else { continue };
             Arc::make_mut(&mut self.candidacies).insert(key_of(session), Candidacy { needs_validation: true, ..row });
         }
     }

@@ -27,6 +27,8 @@ pub struct LeaseEnds {
     nodes: BTreeSet<Key>,
     /// The nodes on which a check may fail or be removed.
     checks: BTreeSet<Key>,
+    /// The nodes on which an instance may be registered for another service.
+    services: BTreeSet<Key>,
     breaches: LockBreakingWrites,
 }
 
@@ -39,6 +41,9 @@ impl LeaseEnds {
             WatchSubject::Session => state.sessions.get(id).is_some_and(|row| {
                 // A session that campaigns for an instance also depends on the node of that instance.
                 let instance_node = state.campaign_instance(id).map(|instance| node_key(&instance.node));
+                if instance_node.as_ref().is_some_and(|node| self.services.contains(node)) {
+                    return false;
+                }
                 let mut nodes = [node_key(&row.session.node)].into_iter().chain(instance_node);
                 let needs_checks = match state.session_status(id) {
                     SessionStatus::Renewable(_) => {
@@ -75,6 +80,7 @@ impl LeaseEnds {
             Command::Txn(operations) => operations.iter().for_each(|operation| self.add_operation(state, operation)),
             Command::Register(all) => {
                 self.put_node(state, &all.node);
+                self.services.extend(all.service.as_ref().map(|_| node_key(&all.node.name)));
                 all.checks.iter().for_each(|check| self.put_check(&all.node.name, check));
             }
             Command::Deregister { node, service: None, check: None } => self.nodes.extend([node_key(node)]),
@@ -137,7 +143,8 @@ impl LeaseEnds {
                 self.checks.insert(node_key(node));
             }
             TxnOperation::Check { node, check, .. } => self.put_check(node, check),
-            TxnOperation::Service { .. } | TxnOperation::Kv { .. } | TxnOperation::GetRanges(_) => {}
+            TxnOperation::Service { node, .. } => self.services.extend([node_key(node)]),
+            TxnOperation::Kv { .. } | TxnOperation::GetRanges(_) => {}
         }
     }
 

@@ -29,6 +29,7 @@ mod declared;
 mod delays;
 mod departed;
 mod digest;
+mod elected;
 pub mod enrollment;
 pub mod etag;
 pub mod etcd;
@@ -141,6 +142,7 @@ pub struct State {
     queues: LockQueues,
     revoked: Arc<revoked::RevokedHolds>,
     candidacies: Arc<campaign::CandidacyTable>,
+    elected: Arc<table::Table<elected::ElectedService>>,
     job_runs: Arc<table::Table<JobRun>>,
     catalog: Catalog,
     departed: Arc<departed::DepartedServices>,

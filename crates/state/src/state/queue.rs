@@ -263,9 +263,8 @@ impl State {
 
     /// Removes a waiter from its queue. `key` is that of the waiter's row, and not the lock.
     fn leave(&mut self, key: &Key, step: &mut CommandExecution<'_>) {
-        if self.queues.remove(key).is_none() {
-            return;
-        }
+        let Some(waiter) = self.queues.remove(key) else { return };
+        self.end_idle_campaign(waiter.session, step);
         let lock = lock_of(key);
         if !self.queues.waited_for(&lock) {
             self.unpark(&lock);

@@ -206,7 +206,7 @@ impl State {
     /// Whether a session's locks stay closed until its lease ends, if others end its holds. That is so only for an
     /// exact session with a TTL. Consul's clients request none, and free their own locks by destroying the session or
     /// the key.
-    pub(super) fn is_revocable(&self, id: Uuid) -> bool {
+    pub(crate) fn is_revocable(&self, id: Uuid) -> bool {
         self.semantics().revokes_holds()
             && self.sessions.get(id).is_some_and(|row| row.session.exact && !row.session.ttl.is_zero())
     }

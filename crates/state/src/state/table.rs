@@ -139,6 +139,7 @@ pub(super) mod id {
     pub const DEPARTED_SERVICES: u8 = 104;
     pub const CANDIDACIES: u8 = 105;
     pub const JOB_RUNS: u8 = 106;
+    pub const ELECTED_SERVICES: u8 = 107;
 }
 
 pub(super) trait TableRow: Stored + Eq {

@@ -675,6 +675,7 @@ pub(super) static TABLES: &[&dyn DeclaredTable] = &[
     &super::departed::DEPARTED_SERVICES,
     &super::campaign::CANDIDACIES,
     &super::jobs::JOB_RUNS,
+    &super::elected::ELECTED_SERVICES,
 ];
 
 /// The tables of the catalog share their indexes.

@@ -102,6 +102,9 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
     }
     let session = session(query)?;
     let wait = wait(query)?;
+    if !campaign::value(&call, body).await?.is_empty() {
+        return Err(HttpError::bad_request("Only a campaign publishes a value: write it with the fence instead"));
+    }
     let service = campaign::service(&call)?;
     let fence = call.writer()?.lock(key.clone(), session, wait, service.as_deref()).await.map_err(not_granted)?;
     let headers = http::HeaderMap::new();

@@ -62,11 +62,11 @@ refusals! {
         "the value of a campaign has {len} bytes, and may have {MAX_CAMPAIGN_VALUE}: write it with the fence instead";
     257 InstanceCannotLead { id: String } =>
         "the instance {id:?} is unhealthy, or not registered at this agent: it can campaign when it passes its checks";
-    258 ServiceHasOtherLock { service: String, key: Key } =>
-        "the lock {key:?} elects the leader of the service {service:?}: use that key, or end its candidates first";
+    258 ServiceHasOtherLock { service: String } =>
+        "another lock elects the leader of the service {service:?}: use its key, or end its candidates first";
     259 LeaderTagConflict { service: String } =>
         "the service {service:?} cannot have both an elected leader and instances with their own tag \"leader\": remove \
-         that tag from its registrations, or end its candidates";
+         that tag from its registrations. To end its election instead, stop its candidates and delete their lock's key";
     252 LockHasTwin { key: Key, twin: Key } =>
         "others use the lock \"{twin}\", which \"{key}\" would not exclude: all must lock the same key. The command \
          quorate lock NAME locks the key NAME/.lock";

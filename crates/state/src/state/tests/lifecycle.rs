@@ -11,7 +11,7 @@ use crate::secret::Secret;
 use crate::state::acl::{
     AclChange, AclExtension, AclPolicy, AclRole, AclToken, AuthMethod, BindingRule, IdentityChange, TokenPrincipal,
 };
-use crate::state::campaign::{Campaign, CampaignTerms};
+use crate::state::campaign::{Campaign, CampaignInstance, CampaignTerms};
 use crate::state::catalog::{Check, Node, Service};
 use crate::state::config::{ConfigChange, StoredConfigEntry};
 use crate::state::declared::{DeclaredTable, LifecycleDecisions, RestoreKind};
@@ -102,6 +102,14 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let exact = Session { exact: true, ttl: Duration::from_secs(9), lock_delay: Duration::ZERO, ..session.clone() };
     let elected = Key::from(format!("{mark}/elected").as_str());
     let terms = CampaignTerms { lock: elected.clone(), value: Some("v".into()), instance: None };
+    let led = format!("{mark}-led");
+    let instance = Some(CampaignInstance { node: led.clone(), id: "led".into(), service: led.clone() });
+    let healthy = CatalogRegistration {
+        node: Node { name: led.clone(), ..Node::default() },
+        service: Some(Service { id: "led".into(), name: led.clone(), ..Service::default() }),
+        ..CatalogRegistration::default()
+    };
+    let named = CampaignTerms { lock: led.as_str().into(), value: None, instance };
     let job_run = JobRun { began: 1, ended: 2, period: Duration::from_secs(9), node: name.clone(), fence: 0 };
     let root = CaRoot {
         id: name.clone(),
@@ -230,6 +238,9 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::SESSIONS, Command::SessionCreate { id: uuid(mark, 5), session: exact.clone() }),
         (id::CANDIDACIES, Command::Campaign(Campaign { session: uuid(mark, 5), terms, wait: None }.into())),
         (id::JOB_RUNS, Command::RecordRun { lock: elected, run: job_run.into() }),
+        (id::SERVICES, Command::Register(healthy.into())),
+        (id::SESSIONS, Command::SessionCreate { id: uuid(mark, 6), session: exact.clone() }),
+        (id::ELECTED_SERVICES, Command::Campaign(Campaign { session: uuid(mark, 6), terms: named, wait: None }.into())),
         (id::SESSIONS, Command::SessionCreate { id: uuid(mark, 4), session: exact }),
         (id::KV, lock("revoked", 4, Duration::ZERO)),
         (id::REVOKED_HOLDS, Command::SessionDestroy { id: uuid(mark, 4) }),

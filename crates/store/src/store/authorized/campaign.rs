@@ -72,12 +72,23 @@ fn is_campaigning(state: &State, session: Uuid, terms: &CampaignTerms) -> bool {
     waits || fence_of(state, &terms.lock, session).is_some()
 }
 
+/// Whether a candidate has another TTL or other terms. Neither ever changes, so any state can tell.
+fn has_other_terms(state: &State, session: Uuid, ttl: Duration, terms: &CampaignTerms) -> bool {
+    state.sessions().get(session).is_some_and(|row| row.session.ttl != ttl)
+        || state.candidacy(session).is_some_and(|candidacy| candidacy.terms != *terms)
+}
+
 impl AuthorizedWriter<'_> {
-    /// Handles one request of a campaign. The writer must have no request id.
+    /// Handles one request of a campaign. The writer must have no request id. Only a request that has to wait calls
+    /// `admit_wait`, and keeps its result meanwhile, so no budget of waits can refuse a leader's renewal.
     ///
     /// # Errors
     /// A permission is missing, the state refuses the terms, or there is no leader. The client keeps its candidate.
-    pub async fn campaign(&self, request: &CampaignRequest) -> Result<CampaignOutcome, WriteError> {
+    pub async fn campaign<Permit>(
+        &self,
+        request: &CampaignRequest,
+        admit_wait: impl FnOnce() -> Result<Permit, Error>,
+    ) -> Result<CampaignOutcome, WriteError> {
         debug_assert!(self.fence.is_none() && self.request.is_none(), "G7: a campaign would drop a fence or an id");
         let store = self.store.unchecked();
         store.raft().require_version(campaign::FIRST_VERSION).await?;
@@ -88,7 +99,12 @@ impl AuthorizedWriter<'_> {
         let terms = CampaignTerms { lock: lock.clone(), value: request.value.clone(), instance };
         let command = Command::Campaign(Campaign { session, terms: terms.clone(), wait: None }.into());
 
-        // Renew first. The lease counts from here, whenever the lock is granted.
+        // A request with other terms renews nothing. Its client gets no fence, so its lock must pass on.
+        if store.read_local(|state| has_other_terms(state, session, request.ttl, &terms)) {
+            return Err(WriteError::Refused(Refusal::CampaignChanged));
+        }
+
+        // Renew before all else. The lease counts from here, whenever the lock is granted.
         let renewed = match request.candidate.0.is_empty() {
             true => None,
             false => self.renew_candidate(&command, session).await?,
@@ -111,7 +127,12 @@ impl AuthorizedWriter<'_> {
         }
 
         // Wait for the grant, and confirm it in the newest state: this server may not have seen the hold end.
-        if !self.await_grant(lock, session, request.ttl / WAITS_PER_TTL).await? {
+        let holds = |state: &State| fence_of(state, lock, session).is_some();
+        if !store.read_local(holds) {
+            let _permit = admit_wait()?;
+            self.await_turn(lock, session, request.ttl / WAITS_PER_TTL).await?;
+        }
+        if !store.read_local(holds) {
             return Ok(CampaignOutcome::Waits);
         }
         let newest = store.fresh_view(&ReadOptions::default()).await?.view;
@@ -200,16 +221,12 @@ impl AuthorizedWriter<'_> {
         self.authorize_and_submit(campaign, false, create).await
     }
 
-    /// Waits while a candidate is in the queue, for at most `longest`. Returns whether it holds the lock in this server's
-    /// state. A request that ends here, for whatever reason, leaves its candidate in the queue.
-    async fn await_grant(&self, lock: &Key, session: Uuid, longest: Duration) -> Result<bool, Error> {
+    /// Waits while a candidate is in the queue, for at most `longest`. A request that ends here, for whatever reason,
+    /// leaves its candidate in the queue.
+    async fn await_turn(&self, lock: &Key, session: Uuid, longest: Duration) -> Result<(), Error> {
         let store = self.store.unchecked();
-        let holds = |state: &State| fence_of(state, lock, session).is_some();
-        if store.read_local(holds) {
-            return Ok(true);
-        }
-        // Registers the wait before it looks at the state, so that it misses no change.
-        let wait = store.inner.watch.wait(WatchScope::Key(WatchSubject::Lock, lock.clone()))?;
+        // Every grant changes the key. A wait for the queue itself would wake all waiters whenever one joins.
+        let wait = store.inner.watch.wait(WatchScope::Key(WatchSubject::Kv, lock.clone()))?;
         let leaves_queue = async {
             while store.read_local(|state| state.queues().position_of(lock, session).is_some()) {
                 wait.changed().await;
@@ -217,7 +234,7 @@ impl AuthorizedWriter<'_> {
         };
         tokio::select! {
             biased;
-            _ = store.world().timeout(longest, leaves_queue) => Ok(store.read_local(holds)),
+            _ = store.world().timeout(longest, leaves_queue) => Ok(()),
             () = store.raft().stale() => {
                 Err(Error::Retry("this server lags, and cannot see the lock pass on: repeat the request".into()))
             }

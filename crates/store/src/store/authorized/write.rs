@@ -405,16 +405,22 @@ pub(in crate::store) fn attempts_exhausted(world: &World) -> Error {
 }
 
 /// Whether the permission for a command depends on rows outside the catalog that can be different in a newer state. A
-/// session never changes, but ending one that this server does not know yet would need no permission.
+/// session never changes, but ending or using one that this server does not know yet would need no permission.
 fn needs_newest(state: &State, command: &Command) -> bool {
     let is_unknown = |session: &Uuid| state.sessions().get(*session).is_none();
     match command {
         Command::QuerySet { .. } | Command::QueryDelete { .. } => true,
-        Command::SessionDestroy { id } => is_unknown(id),
+        Command::SessionDestroy { id: session }
+        | Command::KvAcquire { session, .. }
+        | Command::LockQueue { session, .. } => is_unknown(session),
+        Command::Campaign(campaign) => campaign.wait.is_some() && is_unknown(&campaign.session),
         Command::Etcd(change) => matches!(**change, etcd::EtcdChange::Revoke(_)),
-        Command::Txn(operations) => {
-            operations.iter().any(|it| matches!(it, TxnOperation::SessionDelete(id) if is_unknown(id)))
-        }
+        Command::Txn(operations) => operations.iter().any(|operation| match operation {
+            TxnOperation::SessionDelete(session) | TxnOperation::Kv { verb: txn::KvVerb::Lock { session, .. }, .. } => {
+                is_unknown(session)
+            }
+            _ => false,
+        }),
         _ => false,
     }
 }
