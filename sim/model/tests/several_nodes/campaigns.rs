@@ -84,6 +84,23 @@ pub async fn candidates_outlive_their_agent_and_the_raft_leader(t: &Testbed) -> 
     ensure!(t.at(follower).get("/v1/lock/a").await? == lock, "the queue has changed")
 }
 
+pub async fn an_agent_repeats_a_campaign_at_another_server(t: &Testbed) -> Checked {
+    t.bootstrap(&THREE, &[]).await?;
+    t.join("a1", &[]).await?;
+    let holder = candidate(t, "a1", "ttl=60s").await?;
+    let first = fence(t, "a1", &holder).await?;
+    // One of them is the agent's server.
+    for server in THREE {
+        t.pause(server, 12);
+        let sent = t.now();
+        ensure!(fence(t, "a1", &holder).await? == first, "the lock has passed on")?;
+        let took = t.now().since(sent).as_secs_f64();
+        ensure!(took < 5.0, "the renewal takes {took} s while {server} is paused")?;
+        t.sleep(20.0).await;
+    }
+    Ok(())
+}
+
 pub async fn an_instance_that_leaves_keeps_its_successor_waiting(t: &Testbed) -> Checked {
     t.bootstrap(&["s1"], &[]).await?;
     for agent in ["a1", "a2"] {

@@ -139,6 +139,7 @@ cases! {
     catch_up: one_snapshot_beside_writes trailing_logs_spare_a_snapshot unreadable_log_for_a_follower
         snapshot_that_does_not_fit;
     campaigns: routine_requests_write_no_entry candidates_outlive_their_agent_and_the_raft_leader
+        an_agent_repeats_a_campaign_at_another_server
         an_instance_that_leaves_keeps_its_successor_waiting campaigns_and_jobs_wait_for_cluster_version_13;
     chunks: lists_in_chunks;
     diversion: clients_of_a_full_disk clients_of_a_stalled_disk clients_behind_a_cut clients_in_an_election
@@ -196,7 +197,8 @@ cases! {
     overload: rejected_connections leader_among_busy_disks leader_with_a_long_queue;
     pressure: leader_without_memory leader_that_stays_without_memory stalled_list_under_pressure
         nearly_full_server_takes_no_new_work rising_use_closes_the_newest_connections
-        rising_use_spares_a_renewal_on_a_new_connection restore_fills_the_memory_that_is_planned_for_it
+        rising_use_spares_a_renewal_on_a_new_connection
+        a_leader_renews_where_nobody_may_wait restore_fills_the_memory_that_is_planned_for_it
         read_beside_frozen_readers memory_of_a_neighbour restore_that_a_full_leader_refuses;
     protections: protections_follow_copies;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota failback_of_keys

@@ -188,6 +188,22 @@ pub async fn rising_use_spares_a_renewal_on_a_new_connection(t: &Testbed) -> Che
     ensure!(response.starts_with("HTTP/1.1 200"), "the renewal gets {response}")
 }
 
+pub async fn a_leader_renews_where_nobody_may_wait(t: &Testbed) -> Checked {
+    bootstrap(t, &["s1"]).await?;
+    let mut requests = Vec::new();
+    for _ in 0..2 {
+        let created = t.at("s1").put("/v1/lock/a?ttl=60s", Value::Null).await?;
+        requests.push(format!("PUT /v1/lock/a?ttl=60s&candidate={}", quorate_model::text(&created["Candidate"])));
+    }
+    t.at("s1").expect(&requests[0], Value::Null, status(200)).await?;
+    fill(t, "s1", 90).await;
+    for (request, words) in requests.iter().zip(["\"Fence\"", "HTTP/1.1 503"]) {
+        let response = receive(t, &mut open(t, "s1", request).await?).await.0;
+        ensure!(response.contains(words), "{words} is not in {response}")?;
+    }
+    Ok(())
+}
+
 pub async fn restore_fills_the_memory_that_is_planned_for_it(t: &Testbed) -> Checked {
     bootstrap(t, &["s1"]).await?;
     let backup = t.at("s1").backup().await?;
