@@ -43,7 +43,10 @@ pub const MAY_GROW: &[(&str, &[&str])] = &[
             "GET /v1/summary/sessions",
         ],
     ),
-    ("it counts the agent's own checks by kind or status", &["GET /v1/agent/metrics", "GET /v1/agent/self"]),
+    (
+        "it counts the agent's own checks by kind or status, and the metrics count the overdue jobs",
+        &["GET /v1/agent/metrics", "GET /v1/agent/self"],
+    ),
     ("it counts all instances by kind, for a rare report", &["GET /v1/operator/usage"]),
     ("it counts the agents that a successor would call, for a dry run", &["GET /v1/operator/successor"]),
     ("without a rule, the web page finds the versions of a key in the bounded history", &["GET /v1/versions/row-own"]),
