@@ -233,6 +233,11 @@ impl<R: TableRow> Table<R> {
         self.rows.get(key)
     }
 
+    /// The rows whose keys are prefixes of this key, or equal to it. It costs about as much as one lookup.
+    pub fn prefixes_of(&self, key: &[u8]) -> Vec<(&Key, &Arc<R>)> {
+        self.rows.prefixes_of(key)
+    }
+
     /// The rows with a prefix, from the first key after `after` on. The cost depends on the rows that the caller takes.
     pub fn prefix(&self, prefix: &[u8], after: Option<&[u8]>) -> TableRows<'_, R> {
         self.rows.range(prefix, after)

@@ -325,6 +325,27 @@ impl<V: HasModifyIndex> PersistentTree<V> {
         (leaf_key.as_bytes() == key).then_some(value)
     }
 
+    /// The values whose keys are prefixes of this key, or equal to it, from the shortest on. It descends only once.
+    pub fn prefixes_of(&self, key: &[u8]) -> Vec<(&Key, &V)> {
+        let (mut found, mut next) = (Vec::new(), self.root.as_ref());
+        while let Some(node) = next.take() {
+            let mut candidate = Some(node);
+            if let TreeNode::Branch(branch) = node {
+                // A key that ends at a branch is its child for the step 0.
+                let step = step(key, branch.position);
+                next = branch.child(step);
+                candidate = if step == 0 { None } else { branch.child(0) };
+            }
+            if let Some(TreeNode::Leaf(prefix, value)) = candidate {
+                visits::record();
+                if key.starts_with(prefix.as_bytes()) {
+                    found.push((prefix, value));
+                }
+            }
+        }
+        found
+    }
+
     /// The newest change of the values with a prefix, or `None` if there are none.
     pub fn newest(&self, prefix: &[u8]) -> Option<u64> {
         self.under(prefix).map(TreeNode::newest)
