@@ -84,11 +84,20 @@ pub async fn delete_rule(call: ServerCall) -> HandlerResult {
 
 /// `PUT /v1/folder/content/:prefix`
 pub async fn push(call: ServerCall, body: Body) -> HandlerResult {
-    let change = read_change(&call, body).await?;
-    if change.0.draft.is_none() {
-        call.store.unchecked().read_local(|state| check_whole(&call, state, change.0.edits.iter()))?;
+    let (mut commit, message, is_dry) = read_change(&call, body).await?;
+    if commit.draft.is_none() && !call.query.has("partial") {
+        // Each edit takes several lookups, so another thread searches a long push for locked files.
+        let state = call.store.unchecked().read_local(State::clone);
+        let is_long = commit.edits.len() > limits::INLINE_ROWS;
+        let search = move || {
+            let locked = Vec::from_iter(commit.edits.iter().filter(|edit| state.meets_locked_file(edit)).cloned());
+            (commit, locked)
+        };
+        let locked;
+        (commit, locked) = call.offload().run_if(is_long, search).await?;
+        call.store.unchecked().read_local(|state| check_whole(&call, state, locked.iter()))?;
     }
-    submit(&call, change).await
+    submit(&call, (commit, message, is_dry)).await
 }
 
 /// Refuses a change that would apply only in part, because a lock uses one of its files, unless the request has
