@@ -5,7 +5,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::fmt::{self, Write};
 use std::future::poll_fn;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -137,16 +136,24 @@ impl StateViewObserver for Entries {
     }
 }
 
-/// The name of the variant. Formatting stops behind it, because the rest can have megabytes.
+/// The name that the variant is serialized with, as in the inventory. Encoding stops behind it, because the rest can have
+/// megabytes.
 fn name(command: &Command) -> String {
     struct FirstWord(String);
-    impl Write for FirstWord {
-        fn write_str(&mut self, word: &str) -> fmt::Result {
-            self.0 = word.into();
-            Err(fmt::Error)
+    impl io::Write for FirstWord {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            if !bytes.first().is_some_and(u8::is_ascii_alphabetic) {
+                return Ok(bytes.len());
+            }
+            self.0 = String::from_utf8_lossy(bytes).into();
+            Err(io::ErrorKind::Other.into())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
         }
     }
     let mut word = FirstWord(String::new());
-    let _ = write!(word, "{command:?}");
+    let _ = serde_json::to_writer(&mut word, command);
     word.0
 }
