@@ -54,7 +54,7 @@ pub struct DnsServer {
     port: ProtocolPort,
 }
 
-/// What a [`DnsServer`] is started with.
+/// What the DNS server is started with.
 pub struct DnsServerSetup {
     pub listen: Vec<SocketAddr>,
     pub dns: Dns,

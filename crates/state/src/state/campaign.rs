@@ -1,7 +1,7 @@
 //! Campaigns: sessions that wait for a lock with a value to publish, or on behalf of a service instance (G7).
 //!
 //! A campaign is no second kind of lock. Its session waits in the lock's queue like any other, and its [`Candidacy`]
-//! only says what else follows from a grant. Start with [`State::campaign`].
+//! only says what else follows from a grant. Start with `State::campaign`.
 
 use std::sync::Arc;
 use std::time::Duration;

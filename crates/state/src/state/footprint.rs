@@ -18,7 +18,7 @@ use super::{Session, State, users, zookeeper};
 pub(super) const fn row_overhead(table: u8) -> u64 {
     match table {
         id::COORDINATES | id::ETCD_LEASES => 100,
-        id::USER_ROLES | id::DRAFT_BASES | id::PROTECTIONS | id::IDENTITIES => 130,
+        id::ELECTED_SERVICES | id::USER_ROLES | id::DRAFT_BASES | id::PROTECTIONS | id::IDENTITIES => 130,
         id::ETCD_KEYS | id::DRAFT_KEYS | id::JOB_RUNS => 170,
         id::KV => 180,
         id::VERSIONS | id::CANDIDACIES => 240,

@@ -105,7 +105,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let led = format!("{mark}-led");
     let instance = Some(CampaignInstance { node: led.clone(), id: "led".into(), service: led.clone() });
     let healthy = CatalogRegistration {
-        node: Node { name: led.clone(), ..Node::default() },
+        node: Node { name: led.clone(), address: "10.0.0.1".into(), ..Node::default() },
         service: Some(Service { id: "led".into(), name: led.clone(), ..Service::default() }),
         ..CatalogRegistration::default()
     };

@@ -106,7 +106,7 @@ impl AuthorizedWriter<'_> {
                 refused => refused,
             }
         };
-        self.store.parse(self.caller, simulate).await?.map_err(WriteError::Refused)
+        Box::pin(self.store.parse(self.caller, simulate)).await?.map_err(WriteError::Refused)
     }
 }
 
