@@ -43,12 +43,13 @@ pub fn read(
     Ok(ExpectedResponse { next, ..ok(Value::from_iter(bodies)) })
 }
 
-pub fn admit(request: &Request, permissions: &Permissions) -> Refusable<()> {
+pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<()> {
     let key = &request.name;
     match request.has("recurse") {
-        true => permissions.demand_range("key", (key, &prefix_end(key)), Level::Write),
-        false => permissions.demand("key", key, Level::Write),
+        true => permissions.demand_range("key", (key, &prefix_end(key)), Level::Write)?,
+        false => permissions.demand("key", key, Level::Write)?,
     }
+    model.authorize_locker(request.get("acquire").unwrap_or_default(), permissions)
 }
 
 pub fn write(model: &mut Model, request: &Request) -> Refusable<ExpectedResponse> {

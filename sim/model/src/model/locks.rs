@@ -59,6 +59,10 @@ pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Ref
             require(["", "release", "delete"].contains(&text(&request.body["Behavior"])), 500)
         }
         "/v1/session/destroy/{*id}" => model.authorize_session(&request.name, permissions),
+        _ if request.method == "PUT" => {
+            permissions.demand("key", &request.name, Level::Write)?;
+            model.authorize_locker(request.get("session").unwrap_or_default(), permissions)
+        }
         _ => permissions.demand("key", &request.name, Level::Write),
     }
 }
@@ -324,6 +328,11 @@ impl Model {
         for id in Vec::from_iter(rows(&self.tables.sessions).filter(ends).map(|row| row["ID"].clone())) {
             self.end_session(text(&id));
         }
+    }
+
+    /// Whoever gives a key to an exact session with a TTL can end it, and needs the permission for that.
+    pub(super) fn authorize_locker(&self, id: &str, permissions: &Permissions) -> Refusable<()> {
+        self.leased(id).map_or(Ok(()), |_| self.authorize_session(id, permissions))
     }
 
     /// A session that does not exist needs no permission.

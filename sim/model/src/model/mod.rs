@@ -244,7 +244,7 @@ impl Model {
         invalid::check(request)?;
         let permissions = permissions.permissions(request)?;
         match family(request) {
-            "kv" => keys::admit(request, &permissions)?,
+            "kv" => keys::admit(self, request, &permissions)?,
             "lock" | "session" => locks::admit(self, request, &permissions)?,
             "txn" => txn::admit(self, request, &permissions)?,
             "catalog" => return catalog::admit(self, request, &permissions),

@@ -49,6 +49,10 @@ fn authorize(model: &Model, request: &Request, permissions: &Permissions) -> Ref
             (_, "get") => require(permissions.allows_some("node", "", Level::Read), 403),
             ("KV", "check-session" | "check-index" | "check-fence") => permissions.demand("key", key, Level::Read),
             ("KV", "delete-tree") => permissions.demand_range("key", (key, &prefix_end(key)), Level::Write),
+            ("KV", "lock") => {
+                permissions.demand("key", key, Level::Write)?;
+                model.authorize_locker(text(&fields["Session"]), permissions)
+            }
             ("KV", _) => permissions.demand("key", key, Level::Write),
             ("Session", _) => model.authorize_session(text(&row["ID"]), permissions),
             ("Node", _) => model.authorize_new_node(row, permissions),
