@@ -256,13 +256,13 @@ impl HttpCall {
     fn wait_permit(&self) -> Result<BudgetPermit, HttpError> {
         match admission::waits_of(&self.head, self.waits, &self.query) {
             0 => Ok(BudgetPermit::default()),
-            waits => Ok(self.charge_wait(waits)?),
+            waits => self.charge_wait(waits),
         }
     }
 
-    fn charge_wait(&self, waits: usize) -> crate::error::Result<BudgetPermit> {
+    fn charge_wait(&self, waits: usize) -> Result<BudgetPermit, HttpError> {
         self.account.admit_wait()?;
-        self.account.acquire_now(BudgetResource::Waits, waits)
+        Ok(self.account.acquire_now(BudgetResource::Waits, waits)?)
     }
 
     /// Returns a function that tells whether the response hides something from the client. Clients without a token are

@@ -43,6 +43,7 @@ pub(super) async fn campaign(call: &ServerCall, lock: Key, body: Body) -> Handle
     let waits = Campaigned { candidate: request.candidate.0, fence: None, lease_ms: None };
     let body = match outcome {
         CampaignOutcome::TooManySessions => return Err(too_many_sessions()),
+        CampaignOutcome::MayNotWait(busy) => return Err(busy),
         CampaignOutcome::Created(candidate) => Campaigned { candidate: candidate.0, ..waits },
         CampaignOutcome::Waits => waits,
         CampaignOutcome::Leads { fence, lease } => {

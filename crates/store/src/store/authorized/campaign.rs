@@ -42,12 +42,15 @@ pub struct CampaignRequest {
     pub quota: Option<SessionQuota>,
 }
 
-pub enum CampaignOutcome {
+/// `Busy` is the protocol's refusal of a wait.
+pub enum CampaignOutcome<Busy> {
     /// The request had no live candidate. This is the secret of a new one, which is not in the queue yet.
     Created(Secret),
     /// The client has too many sessions for a new candidate.
     TooManySessions,
     Waits,
+    /// The candidate is renewed and in the queue, but its request may not wait.
+    MayNotWait(Busy),
     /// The client may rely on the lock for `lease` after it has sent the request.
     Leads {
         fence: u64,
@@ -84,11 +87,11 @@ impl AuthorizedWriter<'_> {
     ///
     /// # Errors
     /// A permission is missing, the state refuses the terms, or there is no leader. The client keeps its candidate.
-    pub async fn campaign<Permit>(
+    pub async fn campaign<Permit, Busy>(
         &self,
         request: &CampaignRequest,
-        admit_wait: impl FnOnce() -> Result<Permit, Error>,
-    ) -> Result<CampaignOutcome, WriteError> {
+        admit_wait: impl FnOnce() -> Result<Permit, Busy>,
+    ) -> Result<CampaignOutcome<Busy>, WriteError> {
         debug_assert!(self.fence.is_none() && self.request.is_none(), "G7: a campaign would drop a fence or an id");
         let store = self.store.unchecked();
         store.raft().require_version(campaign::FIRST_VERSION).await?;
@@ -129,7 +132,10 @@ impl AuthorizedWriter<'_> {
         // Wait for the grant, and confirm it in the newest state: this server may not have seen the hold end.
         let holds = |state: &State| fence_of(state, lock, session).is_some();
         if !store.read_local(holds) {
-            let _permit = admit_wait()?;
+            let _permit = match admit_wait() {
+                Ok(permit) => permit,
+                Err(busy) => return Ok(CampaignOutcome::MayNotWait(busy)),
+            };
             self.await_turn(lock, session, request.ttl / WAITS_PER_TTL).await?;
         }
         if !store.read_local(holds) {
@@ -182,13 +188,13 @@ impl AuthorizedWriter<'_> {
 
     /// Creates a candidate in place of `old`, which cannot be renewed. It does not join the queue, so it never wins if
     /// the response is lost.
-    async fn create_candidate(
+    async fn create_candidate<Busy>(
         &self,
         request: &CampaignRequest,
         campaign: &Command,
         old: Uuid,
         terms: &CampaignTerms,
-    ) -> Result<CampaignOutcome, WriteError> {
+    ) -> Result<CampaignOutcome<Busy>, WriteError> {
         let store = self.store.unchecked();
         // An unhealthy instance gets no new candidate. It keeps the old one, which goes on if it recovers in time.
         if let Some(instance) = &terms.instance {
