@@ -23,7 +23,8 @@ OUTCOMES = ("succeeded", "refused", "cut off", "read slowly", "left")
 
 
 def portable(steps: list[dict[str, Any]]) -> list[Step]:
-    return [Step(**step) for step in steps if step["method"] in METHODS]
+    # Only the client of the test `expense` knows this marker, and a server refuses it as a parameter.
+    return [Step(**step | {"target": step["target"].removesuffix("&request-id")}) for step in steps if step["method"] in METHODS]
 
 
 @dataclass(frozen=True)
