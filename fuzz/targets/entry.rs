@@ -49,7 +49,7 @@ fuzz_target!(|data: &[u8]| {
     };
     // An entry without a caller has version 4.
     let decode = |version| codec::decode::<CommandEntry>(&with_header(version, &body));
-    if let Ok(entry) = open(4).or_else(|_| open(CommandEntry::VERSION)) {
+    if let Ok(entry) = decode(4).or_else(|_| decode(CommandEntry::VERSION)) {
         let mut state = state.clone();
         state.apply(1, &entry, &mut Vec::new());
         // The resulting state must be fit for a checkpoint.
