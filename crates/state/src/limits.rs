@@ -316,6 +316,15 @@ pub(crate) const MIN_QUOTA_MARGIN: u64 = 64 * MIB as u64;
 pub(crate) const TRANSIENT_TABLE_BYTES: u64 = 32 * MIB as u64;
 /// User-facing: The largest value with which a lock can be taken or released when the quota is reached.
 pub const LOCK_VALUE_ABOVE_QUOTA: usize = 4 * KIB;
+/// User-facing: The most quotas of prefixes in a cluster, and the longest prefix that can have one.
+pub const MAX_PREFIX_QUOTAS: usize = 20_000;
+pub const MAX_QUOTA_PREFIX: usize = 512;
+/// User-facing: The reserve for locks above the quota of a prefix: that quota divided by the first value, and at least the
+/// second value.
+pub const PREFIX_RESERVE_DIVISOR: u64 = 8;
+pub const MIN_PREFIX_RESERVE: u64 = 4 * MIB as u64;
+/// User-facing: How far above its quota a transaction, a push or a batch of an import may leave a prefix.
+pub const PREFIX_OVERSHOOT: u64 = MIB as u64;
 /// User-facing: The largest value that a campaign can publish. Each waiting candidate keeps its own in memory.
 pub const MAX_CAMPAIGN_VALUE: usize = KIB;
 

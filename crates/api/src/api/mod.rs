@@ -39,6 +39,7 @@ pub mod operator;
 pub mod phrase;
 pub mod problem;
 pub mod query;
+pub mod quota;
 pub mod register;
 #[doc(hidden)]
 pub mod restore;

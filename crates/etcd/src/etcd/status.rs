@@ -175,7 +175,8 @@ impl From<WriteError<EtcdError>> for GrpcStatus {
         let WriteError::Refused(refusal) = error else { return error.untyped().into() };
         tracing::debug!(%refusal, "a call of etcd's API is refused");
         match refusal {
-            refusal::Refusal::QuotaExceeded { .. } => NO_SPACE,
+            // Clients recognize this error by its exact text, so it cannot name the prefix.
+            refusal::Refusal::QuotaExceeded { .. } | refusal::Refusal::PrefixQuotaExceeded { .. } => NO_SPACE,
             refusal::Refusal::InvalidUserChange { reason } => reason.into(),
             refusal::Refusal::PartlyApplied => TIMED_OUT,
             refusal::Refusal::EtcdClaimDelayed => LOCK_DELAYED,

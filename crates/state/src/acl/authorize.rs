@@ -98,7 +98,7 @@ pub(super) fn on_command(
         Command::Cluster(crate::state::ClusterChange::LowerAcl(_) | crate::state::ClusterChange::RaiseAcl(_)) => {
             permissions.demand(AclResource::Acl, "", Write)
         }
-        Command::AutopilotSet { .. } | Command::Cluster(_) | Command::Authority(_) => {
+        Command::AutopilotSet { .. } | Command::SetPrefixQuota { .. } | Command::Cluster(_) | Command::Authority(_) => {
             permissions.demand(AclResource::Operator, "", Write)
         }
         Command::Config(change) => permissions.demand(guarding(change.target().0), change.target().1, Write),

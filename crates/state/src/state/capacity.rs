@@ -3,7 +3,7 @@
 //! A full cluster must stay usable, and able to become smaller. So the quota never refuses deletions, sessions, locks,
 //! semaphores, results of checks, maintenance, intentions, the registration of members, a restore or a replica. For all
 //! other commands, the declaration of the tables that they add to decides ([`AtQuota`]). `ceiling.rs` and `bounds.rs`
-//! limit what the quota lets through.
+//! limit what the quota lets through, and `prefix_quota` applies the same rule to a prefix.
 
 use super::lifecycle::AtQuota;
 use super::refusal::{Refusal, Result};
@@ -31,7 +31,7 @@ impl State {
         let quota = self.storage_quota().filter(|_| self.counts_against_quota(command));
         let full = quota.map(|quota| (self.stored_bytes(), quota)).filter(|(bytes, quota)| bytes >= quota);
         let Some((bytes, quota)) = full.filter(|_| !self.is_exempt(command)) else {
-            return self.dispatch_below_ceiling(command, step);
+            return self.dispatch_within_prefix_quotas(command, step);
         };
         let (refused, reserved) = (self.bytes_of(AtQuota::Refused), self.bytes_of(AtQuota::Reserved));
         // Whether the state after the command is acceptable. The tables of the catalog (`Reserved`) may grow until they
@@ -41,7 +41,7 @@ impl State {
             _ if reserved < quota => state.bytes_of(AtQuota::Refused) <= refused,
             _ => state.bytes_of(AtQuota::Refused) + state.bytes_of(AtQuota::Reserved) <= refused + reserved,
         };
-        self.all_or_nothing(step, |state, step| match state.dispatch_below_ceiling(command, step)? {
+        self.all_or_nothing(step, |state, step| match state.dispatch_within_prefix_quotas(command, step)? {
             reply if fits(state) => Ok(reply),
             _ => Err(Refusal::QuotaExceeded { bytes, quota }),
         })
@@ -53,7 +53,7 @@ impl State {
 
     /// Whether a command passes even at the quota, because it changes the holders of a semaphore or begins a
     /// maintenance.
-    fn is_exempt(&self, command: &Command) -> bool {
+    pub(super) fn is_exempt(&self, command: &Command) -> bool {
         match command {
             Command::KvSet { key, value, cas: Some(_), .. } => self.is_list_of_holders(key, value),
             Command::Register(all) if self.semantics().quota_spares_maintenance() => {
@@ -67,7 +67,7 @@ impl State {
 
     /// An operation counts as it would outside of a transaction. A deletion does not, although under a rule it adds a
     /// version, which can be larger than the key was.
-    fn operation_counts(&self, operation: &TxnOperation) -> bool {
+    pub(super) fn operation_counts(&self, operation: &TxnOperation) -> bool {
         match operation {
             TxnOperation::Kv { verb: KvVerb::Lock { value, .. } | KvVerb::Unlock { value, .. }, .. } => {
                 value.len() > LOCK_VALUE_ABOVE_QUOTA
@@ -83,7 +83,7 @@ impl State {
     }
 
     /// Whether a full cluster must check that the command adds no data. Any other command passes the quota.
-    fn counts_against_quota(&self, command: &Command) -> bool {
+    pub(super) fn counts_against_quota(&self, command: &Command) -> bool {
         match command {
             Command::KvSet { .. } | Command::QuerySet { .. } => true,
             // The holder of a queued lock writes its value afterwards.

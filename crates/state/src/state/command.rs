@@ -18,6 +18,7 @@ use super::cluster::ClusterChange;
 use super::config::ConfigChange;
 use super::folder::{self, FolderChange, StampedCommand};
 use super::history::HistoryLimits;
+use super::prefix_quota::{self, KeySpace};
 use super::query::PreparedQuery;
 use super::quota::SessionQuota;
 use super::refusal::Refusal;
@@ -268,6 +269,13 @@ pub enum Command {
     RecordRun { lock: Key, run: Box<JobRun> },
     /// Forgets the run of a job, if it has this fence.
     ForgetRun { lock: Key, fence: u64 },
+    /// Sets the quota of a prefix, or removes it.
+    SetPrefixQuota {
+        space: KeySpace,
+        /// Empty for the whole key space. In ZooKeeper's, it is the path of a subtree.
+        prefix: Key,
+        bytes: Option<u64>,
+    },
 }
 
 impl From<FolderChange> for Command {
@@ -290,6 +298,7 @@ impl Command {
             Command::Campaign(_) | Command::Resign { .. } | Command::RecordRun { .. } | Command::ForgetRun { .. } => {
                 campaign::FIRST_VERSION
             }
+            Command::SetPrefixQuota { .. } => prefix_quota::FIRST_VERSION,
             Command::Conditional { .. } => super::etag::FIRST_VERSION,
             Command::Cluster(ClusterChange::ChooseLockDelay(_)) => super::RestoreDelay::FIRST_VERSION,
             Command::Cluster(ClusterChange::BeginTimeline { .. } | ClusterChange::LiftFences { .. }) => {

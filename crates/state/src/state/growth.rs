@@ -76,6 +76,7 @@ impl State {
             | Command::Authority(_)
             | Command::KeepHistory(_)
             | Command::AutopilotSet { .. }
+            | Command::SetPrefixQuota { .. }
             | Command::Cluster(_)
             | Command::Coordinates(_) => false,
         }

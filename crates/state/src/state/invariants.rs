@@ -120,6 +120,7 @@ impl State {
             return;
         }
         TABLES.iter().for_each(|table| table.assert_consistent(self));
+        self.versions().assert_charges();
         self.kv.assert_consistent();
         self.sessions.assert_consistent();
         self.delays.assert_consistent();

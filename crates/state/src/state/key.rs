@@ -21,6 +21,17 @@ enum KeyRepr {
 }
 
 impl Key {
+    /// The parts one after the other.
+    pub(super) fn joined(parts: &[&[u8]]) -> Key {
+        let (mut bytes, mut len) = ([0; INLINE], 0);
+        for part in parts {
+            let Some(free) = bytes.get_mut(len..len + part.len()) else { return Key::from(&parts.concat()[..]) };
+            free.copy_from_slice(part);
+            len += part.len();
+        }
+        Key(KeyRepr::Inline { len: len as u8, bytes })
+    }
+
     pub fn as_bytes(&self) -> &[u8] {
         match &self.0 {
             KeyRepr::Inline { len, bytes } => &bytes[..usize::from(*len)],

@@ -115,6 +115,7 @@ impl LeaseEnds {
             | Command::Acl(_)
             | Command::Users(_)
             | Command::AutopilotSet { .. }
+            | Command::SetPrefixQuota { .. }
             | Command::Coordinates(_)
             | Command::Replica { .. }
             | Command::Config(_)

@@ -51,9 +51,11 @@ pub mod memory_plan;
 mod metadata;
 pub mod migration;
 pub mod obstacles;
+pub mod prefix_quota;
 pub mod query;
 mod queue;
 mod quota;
+mod read_only;
 mod recovery;
 pub mod refusal;
 pub mod relocation;
@@ -144,6 +146,7 @@ pub struct State {
     candidacies: Arc<campaign::CandidacyTable>,
     elected: Arc<table::Table<elected::ElectedService>>,
     job_runs: Arc<table::Table<JobRun>>,
+    prefix_quotas: Arc<prefix_quota::PrefixQuotaTable>,
     catalog: Catalog,
     departed: Arc<departed::DepartedServices>,
     acl: AclTables,
@@ -434,6 +437,7 @@ impl State {
             Command::Resign { lock, session } => self.resign(lock, *session, step)?,
             Command::RecordRun { lock, run } => return self.record_run(lock, run, step),
             Command::ForgetRun { lock, fence } => self.forget_run(lock, *fence, step),
+            Command::SetPrefixQuota { space, prefix, bytes } => self.set_prefix_quota(*space, prefix, *bytes)?,
             Command::LockCallOff { lock, session, request_revision } => {
                 self.call_off(lock, *session, *request_revision, step)
             }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::digest::{RowHash, StateDigest};
 use super::footprint::row_overhead;
+use super::prefix_quota::PrefixUsage;
 use super::relocation::RelocationPortion;
 use super::tree::{self, HasModifyIndex, PersistentTree};
 use super::{Key, StoredRow};
@@ -140,6 +141,7 @@ pub(super) mod id {
     pub const CANDIDACIES: u8 = 105;
     pub const JOB_RUNS: u8 = 106;
     pub const ELECTED_SERVICES: u8 = 107;
+    pub const PREFIX_QUOTAS: u8 = 108;
 }
 
 pub(super) trait TableRow: Stored + Eq {
@@ -171,6 +173,28 @@ impl<R: TableRow> HasModifyIndex for Arc<R> {
 /// Encodes a row for a checkpoint.
 pub(super) fn encode<R: Stored>(row: &R) -> Vec<u8> {
     codec::encode(row).expect("apply bounds the size of every row, and rows are plain data that always encodes")
+}
+
+/// One key, or all keys with a prefix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum KeySelection<'a> {
+    Exact(&'a [u8]),
+    Prefix(&'a [u8]),
+}
+
+impl<'a> KeySelection<'a> {
+    /// The key or the prefix.
+    pub fn name(self) -> &'a [u8] {
+        let (KeySelection::Exact(name) | KeySelection::Prefix(name)) = self;
+        name
+    }
+
+    pub fn with_name<'b>(self, name: &'b [u8]) -> KeySelection<'b> {
+        match self {
+            KeySelection::Exact(_) => KeySelection::Exact(name),
+            KeySelection::Prefix(_) => KeySelection::Prefix(name),
+        }
+    }
 }
 
 /// The rows of a table with their keys, in the order of the keys.
@@ -256,6 +280,24 @@ impl<R: TableRow> Table<R> {
         self.rows.count(prefix)
     }
 
+    /// The number of some rows, and their footprint with its rounding. The cost does not depend on that number.
+    pub fn usage(&self, keys: KeySelection<'_>) -> PrefixUsage {
+        let (count, bytes) = match keys {
+            KeySelection::Exact(key) => self.rows.size_of(key).map_or((0, 0), |size| (1, size.into())),
+            KeySelection::Prefix(prefix) => self.rows.sums(prefix),
+        };
+        PrefixUsage { bytes, keys: count as u64 }
+    }
+
+    pub fn bytes_under(&self, prefix: &[u8]) -> u64 {
+        self.rows.sums(prefix).1
+    }
+
+    /// See [`PersistentTree::largest_groups`].
+    pub fn largest_groups(&self, prefix: &[u8], separators: &[u8], count: usize) -> Vec<&Key> {
+        self.rows.largest_groups(prefix, separators, count)
+    }
+
     /// The number of rows from a key on. The cost does not depend on that number.
     pub fn count_from(&self, key: &[u8]) -> usize {
         self.rows.count_from(key)
@@ -280,10 +322,19 @@ impl<R: TableRow> Table<R> {
     /// Writes a row and returns the old one.
     pub fn insert(&mut self, key: Key, row: impl Into<Arc<R>>) -> Option<Arc<R>> {
         let row = row.into();
-        self.add(key.as_bytes(), &row);
-        let old = self.rows.insert(key.clone(), row)?;
+        let size = self.add(key.as_bytes(), &row);
+        let old = self.rows.insert(key.clone(), row, size)?;
         self.subtract(key.as_bytes(), &old);
         Some(old)
+    }
+
+    /// Makes the [usage](Table::usage) of a row its own footprint plus `extra`, until it is written again. That charges
+    /// its prefixes for a row of another table.
+    pub fn charge(&mut self, key: Key, extra: u64) {
+        if let Some(row) = self.get(key.as_bytes()).cloned() {
+            let size = row_footprint(&hash(key.as_bytes(), &*row), &*row);
+            self.rows.insert(key, row, size.saturating_add(u32::try_from(extra).unwrap_or(u32::MAX)));
+        }
     }
 
     pub fn remove(&mut self, key: &[u8]) -> Option<Arc<R>> {
@@ -300,7 +351,9 @@ impl<R: TableRow> Table<R> {
         } else {
             let remaining = self.rows.clone();
             *self = Table { rows: remaining.clone(), ..Table::default() };
-            remaining.range(b"", None).for_each(|(key, row)| self.add(key.as_bytes(), row));
+            for (key, row) in remaining.range(b"", None) {
+                self.add(key.as_bytes(), row);
+            }
         }
     }
 
@@ -314,7 +367,8 @@ impl<R: TableRow> Table<R> {
         self.clone().visit_portion(portion, &mut |key, row| {
             let Some(copy) = copy(row) else { return false };
             debug_assert!(copy == *row, "a relocation changes a row of table {}", R::TABLE);
-            self.rows.insert(key, copy.into());
+            let size = self.rows.size_of(key.as_bytes()).unwrap_or_default();
+            self.rows.insert(key, copy.into(), size);
             true
         });
     }
@@ -340,12 +394,15 @@ impl<R: TableRow> Table<R> {
         }
     }
 
-    fn add(&mut self, key: &[u8], row: &R) {
+    /// Returns the footprint of the row.
+    fn add(&mut self, key: &[u8], row: &R) -> u32 {
         let hash = hash(key, row);
+        let footprint = row_footprint(&hash, row);
         self.bytes += hash.size();
         self.rounding += hash.rounding();
         self.overhead += row_overhead(R::TABLE) + row.overhead();
         self.digest.add(hash.finish());
+        footprint
     }
 
     fn subtract(&mut self, key: &[u8], row: &R) {
@@ -380,6 +437,11 @@ fn hash<R: TableRow>(key: &[u8], row: &R) -> RowHash {
     hash
 }
 
+/// With the rounding. A row is far smaller than 4 GiB.
+fn row_footprint<R: TableRow>(hash: &RowHash, row: &R) -> u32 {
+    u32::try_from(hash.size() + hash.rounding() + row_overhead(R::TABLE) + row.overhead()).unwrap_or(u32::MAX)
+}
+
 /// The hash that a row had in the release that stored it. It uses the `stored` bytes, because this release may encode
 /// the row differently.
 pub(super) fn stored_digest<R: TableRow>(key: &Key, row: &R, stored: &[u8]) -> StateDigest {
@@ -407,5 +469,9 @@ impl<R: TableRow> Table<R> {
         }
         debug_assert_eq!(self.len(), count, "table {} has miscounted its rows", R::TABLE);
         debug_assert_eq!(self.overhead, overhead, "table {} has miscounted its memory", R::TABLE);
+        self.rows.assert_sums();
+        // Only versions are charged for other rows, and `KeyVersionTable::assert_charges` checks them.
+        let is_right = R::TABLE == id::VERSIONS || self.bytes_under(b"") == self.footprint() + self.rounding;
+        debug_assert!(is_right, "the tree of table {} has miscounted its memory", R::TABLE);
     }
 }

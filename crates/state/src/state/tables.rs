@@ -676,6 +676,7 @@ pub(super) static TABLES: &[&dyn DeclaredTable] = &[
     &super::campaign::CANDIDACIES,
     &super::jobs::JOB_RUNS,
     &super::elected::ELECTED_SERVICES,
+    &super::prefix_quota::PREFIX_QUOTAS,
 ];
 
 /// The tables of the catalog share their indexes.

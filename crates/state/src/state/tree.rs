@@ -1,5 +1,5 @@
 //! The tree behind all tables: an ordered map from byte strings to values. Cloning it copies a pointer. It also knows
-//! the newest change under every prefix, and the number of keys in every range.
+//! the newest change and the bytes under every prefix, and the number of keys in every range.
 //!
 //! It is a radix tree with two steps for each byte. Only leaves have keys. A branch is where keys differ for the first
 //! time, so it has at least two children. The shape depends only on the keys, so two versions of a tree differ only
@@ -10,6 +10,7 @@
 //! This file is compiled once for each table, so it prefers loops to chains of iterators, which generate more code.
 
 use std::cmp::Ordering;
+use std::collections::BinaryHeap;
 use std::sync::Arc;
 use std::{mem, slice};
 
@@ -27,18 +28,21 @@ pub(super) struct PersistentTree<V> {
     root: Option<TreeNode<V>>,
 }
 
+/// The numbers of 32 bits share a word with the tag. Inside [`TreeBranch`], the number of keys would enlarge every node.
 #[derive(Debug, Clone)]
 enum TreeNode<V> {
-    Leaf(Key, V),
-    Branch(TreeBranch<V>),
+    /// With the bytes that the value counts as.
+    Leaf(Key, V, u32),
+    /// With the number of its keys.
+    Branch(TreeBranch<V>, u32),
 }
 
 #[derive(Debug, Clone)]
 struct TreeBranch<V> {
     /// The newest change in this branch.
     newest: u64,
-    /// The number of keys in this branch.
-    len: usize,
+    /// The sum of the bytes of its leaves.
+    bytes: u64,
     /// In the order of their steps.
     children: Arc<[TreeNode<V>]>,
     /// A bit for each step that has a child.
@@ -50,6 +54,9 @@ struct TreeBranch<V> {
 /// The first step of a byte is its upper three bits, the second one its lower five. Most bytes in texts share their
 /// upper bits, so paths are half as long as with two equal steps. No branch has more than 32 children.
 const LOWER: u32 = 5;
+
+/// The branches that [`PersistentTree::largest_groups`] may open for each group that it returns.
+const BRANCHES_PER_GROUP: usize = 8;
 
 /// The position at which equal keys differ.
 const NOWHERE: u32 = u32::MAX;
@@ -86,21 +93,28 @@ impl<V: HasModifyIndex> TreeNode<V> {
     fn position(&self) -> u32 {
         match self {
             TreeNode::Leaf(..) => NOWHERE,
-            TreeNode::Branch(branch) => branch.position,
+            TreeNode::Branch(branch, _) => branch.position,
         }
     }
 
     fn newest(&self) -> u64 {
         match self {
-            TreeNode::Leaf(_, value) => value.changed(),
-            TreeNode::Branch(branch) => branch.newest,
+            TreeNode::Leaf(_, value, _) => value.changed(),
+            TreeNode::Branch(branch, _) => branch.newest,
         }
     }
 
     fn len(&self) -> usize {
         match self {
             TreeNode::Leaf(..) => 1,
-            TreeNode::Branch(branch) => branch.len,
+            TreeNode::Branch(_, len) => *len as usize,
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        match self {
+            TreeNode::Leaf(_, _, bytes) => u64::from(*bytes),
+            TreeNode::Branch(branch, _) => branch.bytes,
         }
     }
 
@@ -111,18 +125,21 @@ impl<V: HasModifyIndex> TreeNode<V> {
     /// Whether both nodes are the same part of two versions of a tree.
     fn is(&self, other: &Self) -> bool {
         match (self, other) {
-            (TreeNode::Leaf(key, value), TreeNode::Leaf(other, other_value)) => key == other && value == other_value,
-            (TreeNode::Branch(branch), TreeNode::Branch(other)) => Arc::ptr_eq(&branch.children, &other.children),
+            (TreeNode::Leaf(key, value, _), TreeNode::Leaf(other, other_value, _)) => {
+                key == other && value == other_value
+            }
+            (TreeNode::Branch(branch, _), TreeNode::Branch(other, _)) => Arc::ptr_eq(&branch.children, &other.children),
             _ => false,
         }
     }
 
-    /// The child on the way to a key that changes. Updates the newest change and the size of the branch.
-    fn towards(&mut self, key: &[u8], changed: u64, is_new: bool) -> &mut TreeNode<V> {
+    /// The child on the way to a key that changes. Updates the newest change and the sizes of the branch.
+    fn towards(&mut self, key: &[u8], changed: u64, is_new: bool, growth: i64) -> &mut TreeNode<V> {
         match self {
-            TreeNode::Branch(branch) => {
+            TreeNode::Branch(branch, len) => {
                 branch.newest = branch.newest.max(changed);
-                branch.len += usize::from(is_new);
+                branch.bytes = branch.bytes.saturating_add_signed(growth);
+                *len += u32::from(is_new);
                 let at = branch.rank(step(key, branch.position));
                 &mut Arc::make_mut(&mut branch.children)[at]
             }
@@ -141,7 +158,7 @@ impl<V: HasModifyIndex> TreeNode<V> {
         let position = parting(near, key);
         let (mut rest, mut node) = (Vec::new(), self);
         // Follow `key` down to where it leaves the tree, and push the children to the right of its path.
-        while let TreeNode::Branch(branch) = node
+        while let TreeNode::Branch(branch, _) = node
             && branch.position <= position
         {
             let step = step(key, branch.position);
@@ -159,12 +176,12 @@ impl<V: HasModifyIndex> TreeNode<V> {
     }
 
     /// The leaf whose key shares the most steps with `key`. If there are several, any of them.
-    fn nearest(&self, key: &[u8]) -> (&Key, &V) {
+    fn nearest(&self, key: &[u8]) -> (&Key, &V, u32) {
         let mut node = self;
         loop {
             match node {
-                TreeNode::Leaf(key, value) => return (key, value),
-                TreeNode::Branch(branch) => {
+                TreeNode::Leaf(key, value, bytes) => return (key, value, *bytes),
+                TreeNode::Branch(branch, _) => {
                     let step = step(key, branch.position);
                     let at = if branch.has(step) { branch.rank(step) } else { 0 };
                     node = &branch.children[at];
@@ -176,18 +193,18 @@ impl<V: HasModifyIndex> TreeNode<V> {
 
 impl<V: HasModifyIndex> TreeBranch<V> {
     /// A branch with two children, given with their steps.
-    fn of(position: u32, [(a_step, a), (b_step, b)]: [(u32, TreeNode<V>); 2]) -> TreeBranch<V> {
-        TreeBranch::new(position, 1 << a_step | 1 << b_step, Arc::new(if a_step < b_step { [a, b] } else { [b, a] }))
+    fn of(position: u32, [(a_step, a), (b_step, b)]: [(u32, TreeNode<V>); 2]) -> TreeNode<V> {
+        TreeBranch::node(position, 1 << a_step | 1 << b_step, Arc::new(if a_step < b_step { [a, b] } else { [b, a] }))
     }
 
-    fn new(position: u32, steps: u32, children: Arc<[TreeNode<V>]>) -> TreeBranch<V> {
-        let mut newest = 0;
-        let mut len = 0;
+    fn node(position: u32, steps: u32, children: Arc<[TreeNode<V>]>) -> TreeNode<V> {
+        let (mut newest, mut bytes, mut len) = (0, 0, 0);
         for child in &*children {
             newest = child.newest().max(newest);
-            len += child.len();
+            bytes += child.bytes();
+            len += child.len() as u32;
         }
-        TreeBranch { newest, len, children, steps, position }
+        TreeNode::Branch(TreeBranch { newest, bytes, children, steps, position }, len)
     }
 
     fn has(&self, step: u32) -> bool {
@@ -204,7 +221,7 @@ impl<V: HasModifyIndex> TreeBranch<V> {
     }
 
     /// The same branch with another child for a step, or with none.
-    fn with(&self, step: u32, child: Option<TreeNode<V>>) -> TreeBranch<V> {
+    fn with(&self, step: u32, child: Option<TreeNode<V>>) -> TreeNode<V> {
         let (before, after) = self.children.split_at(self.rank(step));
         let after = &after[usize::from(self.has(step))..];
         let steps = if child.is_some() { self.steps | 1 << step } else { self.steps & !(1 << step) };
@@ -214,7 +231,7 @@ impl<V: HasModifyIndex> TreeBranch<V> {
             children.push(child);
         }
         children.extend_from_slice(after);
-        TreeBranch::new(self.position, steps, children.into())
+        TreeBranch::node(self.position, steps, children.into())
     }
 }
 
@@ -225,37 +242,39 @@ impl<V> Default for PersistentTree<V> {
 }
 
 impl<V: HasModifyIndex> PersistentTree<V> {
-    /// Writes a value and returns the old one.
-    pub fn insert(&mut self, key: Key, value: V) -> Option<V> {
+    /// Writes a value that counts as `size` bytes, and returns the old one.
+    pub fn insert(&mut self, key: Key, value: V, size: u32) -> Option<V> {
         let Some(root) = &mut self.root else {
-            self.root = Some(TreeNode::Leaf(key, value));
+            self.root = Some(TreeNode::Leaf(key, value, size));
             return None;
         };
         let bytes = key.as_bytes();
         // The most similar key tells at which position the new one leaves the tree. `NOWHERE` means that it exists.
-        let (near, old) = root.nearest(bytes);
+        let (near, old, old_size) = root.nearest(bytes);
         let (position, changed) = (parting(near.as_bytes(), bytes), value.changed());
         if position == NOWHERE && old.changed() > changed {
             // The loop below can only raise `newest` in the branches on the path. Removing the key first recomputes it.
             let old = self.remove(bytes);
-            self.insert(key, value);
+            self.insert(key, value, size);
             return old;
         }
         let (near_step, own_step) = (step(near.as_bytes(), position), step(bytes, position));
+        let is_new = position != NOWHERE;
+        let growth = i64::from(size) - if is_new { 0 } else { i64::from(old_size) };
         let mut node = root;
         while node.position() < position {
-            node = node.towards(bytes, changed, position != NOWHERE);
+            node = node.towards(bytes, changed, is_new, growth);
         }
-        let leaf = TreeNode::Leaf(key, value);
+        let leaf = TreeNode::Leaf(key, value, size);
         match node {
-            TreeNode::Leaf(_, old) if position == NOWHERE => {
+            TreeNode::Leaf(_, old, _) if !is_new => {
                 let old = old.clone();
                 *node = leaf;
                 return Some(old);
             }
             // A branch at this position gets one more child. Otherwise a new branch joins the old node and the leaf.
-            TreeNode::Branch(branch) if branch.position == position => *branch = branch.with(own_step, Some(leaf)),
-            _ => *node = TreeNode::Branch(TreeBranch::of(position, [(near_step, node.clone()), (own_step, leaf)])),
+            TreeNode::Branch(branch, _) if branch.position == position => *node = branch.with(own_step, Some(leaf)),
+            _ => *node = TreeBranch::of(position, [(near_step, node.clone()), (own_step, leaf)]),
         }
         None
     }
@@ -263,12 +282,12 @@ impl<V: HasModifyIndex> PersistentTree<V> {
     pub fn remove(&mut self, key: &[u8]) -> Option<V> {
         let mut path = Vec::new();
         let mut node = self.root.as_ref()?;
-        while let TreeNode::Branch(branch) = node {
+        while let TreeNode::Branch(branch, _) = node {
             let step = step(key, branch.position);
             path.push((branch, step));
             node = branch.child(step)?;
         }
-        let TreeNode::Leaf(leaf_key, old) = node else { return None };
+        let TreeNode::Leaf(leaf_key, old, _) = node else { return None };
         if leaf_key.as_bytes() != key {
             return None;
         }
@@ -287,7 +306,7 @@ impl<V: HasModifyIndex> PersistentTree<V> {
         let Some(removed) = self.under(prefix).cloned() else { return PersistentTree::default() };
         let mut path = Vec::new();
         let mut node = self.root.as_ref();
-        while let Some(TreeNode::Branch(branch)) = node
+        while let Some(TreeNode::Branch(branch, _)) = node
             && branch.position < position_of(prefix.len())
         {
             let step = step(prefix, branch.position);
@@ -304,11 +323,10 @@ impl<V: HasModifyIndex> PersistentTree<V> {
 fn without<V: HasModifyIndex>(mut path: Vec<(&TreeBranch<V>, u32)>) -> Option<TreeNode<V>> {
     let mut rest = None;
     while let Some((branch, step)) = path.pop() {
-        let branch = branch.with(step, rest);
         // A branch with one child is replaced by this child.
-        rest = Some(match &*branch.children {
-            [only] => only.clone(),
-            _ => TreeNode::Branch(branch),
+        rest = Some(match branch.with(step, rest) {
+            TreeNode::Branch(branch, _) if branch.children.len() == 1 => branch.children[0].clone(),
+            node => node,
         });
     }
     rest
@@ -321,7 +339,7 @@ impl<V: HasModifyIndex> PersistentTree<V> {
 
     pub fn get(&self, key: &[u8]) -> Option<&V> {
         visits::record();
-        let (leaf_key, value) = self.root.as_ref()?.nearest(key);
+        let (leaf_key, value, _) = self.root.as_ref()?.nearest(key);
         (leaf_key.as_bytes() == key).then_some(value)
     }
 
@@ -330,13 +348,13 @@ impl<V: HasModifyIndex> PersistentTree<V> {
         let (mut found, mut next) = (Vec::new(), self.root.as_ref());
         while let Some(node) = next.take() {
             let mut candidate = Some(node);
-            if let TreeNode::Branch(branch) = node {
+            if let TreeNode::Branch(branch, _) = node {
                 // A key that ends at a branch is its child for the step 0.
                 let step = step(key, branch.position);
                 next = branch.child(step);
                 candidate = if step == 0 { None } else { branch.child(0) };
             }
-            if let Some(TreeNode::Leaf(prefix, value)) = candidate {
+            if let Some(TreeNode::Leaf(prefix, value, _)) = candidate {
                 visits::record();
                 if key.starts_with(prefix.as_bytes()) {
                     found.push((prefix, value));
@@ -377,13 +395,70 @@ impl<V: HasModifyIndex> PersistentTree<V> {
 
     /// The values from a key on.
     pub fn starting_at(&self, key: &[u8]) -> impl Iterator<Item = (&Key, &V)> + use<'_, V> {
-        let exact = self.root.as_ref().map(|root| root.nearest(key)).filter(|(leaf_key, _)| leaf_key.as_bytes() == key);
-        exact.into_iter().chain(self.range(b"", Some(key)))
+        let exact =
+            self.root.as_ref().map(|root| root.nearest(key)).filter(|(leaf_key, ..)| leaf_key.as_bytes() == key);
+        exact.map(|(key, value, _)| (key, value)).into_iter().chain(self.range(b"", Some(key)))
     }
 
     /// The number of values with a prefix. The cost does not depend on that number.
     pub fn count(&self, prefix: &[u8]) -> usize {
         self.under(prefix).map_or(0, TreeNode::len)
+    }
+
+    /// The number and the bytes of the values with a prefix. The cost does not depend on that number.
+    pub fn sums(&self, prefix: &[u8]) -> (usize, u64) {
+        self.under(prefix).map_or((0, 0), |node| (node.len(), node.bytes()))
+    }
+
+    /// The bytes that the value of a key counts as.
+    pub fn size_of(&self, key: &[u8]) -> Option<u32> {
+        let (leaf_key, _, size) = self.root.as_ref()?.nearest(key);
+        (leaf_key.as_bytes() == key).then_some(size)
+    }
+
+    /// A key from each of the `count` groups with the most bytes under a prefix. The keys of a group are equal up to the
+    /// first of the `separators` after that prefix.
+    ///
+    /// It opens the largest branches first, and only so many. The largest of those that stay closed each give their
+    /// first group.
+    pub fn largest_groups(&self, prefix: &[u8], separators: &[u8], count: usize) -> Vec<&Key> {
+        let mut nodes = Vec::from_iter(self.under(prefix));
+        // The bytes of the nodes that wait for their turn, and their positions in `nodes`.
+        let mut waiting = BinaryHeap::from_iter(nodes.first().map(|node| (node.bytes(), 0)));
+        let (mut found, mut budget) = (Vec::new(), count.saturating_mul(BRANCHES_PER_GROUP));
+        while found.len() < count
+            && let Some((_, next)) = waiting.pop()
+        {
+            visits::record();
+            let (node, first) = (nodes[next], nodes[next].first());
+            let shared = first.as_bytes().get(prefix.len()..node.position() as usize / 2).unwrap_or_default();
+            match node {
+                TreeNode::Branch(branch, _) if budget > 0 && !shared.iter().any(|byte| separators.contains(byte)) => {
+                    budget -= 1;
+                    for child in &*branch.children {
+                        waiting.push((child.bytes(), nodes.len()));
+                        nodes.push(child);
+                    }
+                }
+                _ => found.push(first),
+            }
+        }
+        found
+    }
+
+    /// Panics if a branch has other sums than its children.
+    pub fn assert_sums(&self) {
+        let mut parts = Vec::from_iter(&self.root);
+        while let Some(node) = parts.pop() {
+            if let TreeNode::Branch(branch, _) = node {
+                let (mut len, mut bytes) = (0, 0);
+                for child in &*branch.children {
+                    (len, bytes) = (len + child.len(), bytes + child.bytes());
+                    parts.push(child);
+                }
+                debug_assert_eq!((node.len(), node.bytes()), (len, bytes), "a branch has miscounted its leaves");
+            }
+        }
     }
 
     /// The number of values from a key on. The cost does not depend on that number.
@@ -405,8 +480,8 @@ impl<V: HasModifyIndex> PersistentTree<V> {
             let (node, later) = nodes.split_first()?;
             match node {
                 _ if position >= node.len() => (position, nodes) = (position - node.len(), later),
-                TreeNode::Leaf(key, _) => return Some(key),
-                TreeNode::Branch(branch) => nodes = &branch.children,
+                TreeNode::Leaf(key, ..) => return Some(key),
+                TreeNode::Branch(branch, _) => nodes = &branch.children,
             }
         }
     }
@@ -414,7 +489,7 @@ impl<V: HasModifyIndex> PersistentTree<V> {
     /// The node with all keys that have a prefix, and no others.
     fn under(&self, prefix: &[u8]) -> Option<&TreeNode<V>> {
         let mut node = self.root.as_ref()?;
-        while let TreeNode::Branch(branch) = node
+        while let TreeNode::Branch(branch, _) = node
             && branch.position < position_of(prefix.len())
         {
             node = branch.child(step(prefix, branch.position))?;
@@ -457,11 +532,11 @@ impl<V: HasModifyIndex> PersistentTree<V> {
 /// Takes the next leaf, or replaces the next branch with its children.
 fn take_apart<'a, V>(parts: &mut Vec<&'a TreeNode<V>>) -> Option<(&'a Key, &'a V)> {
     match parts.pop()? {
-        TreeNode::Leaf(key, value) => {
+        TreeNode::Leaf(key, value, _) => {
             visits::record();
             Some((key, value))
         }
-        TreeNode::Branch(branch) => {
+        TreeNode::Branch(branch, _) => {
             parts.extend(branch.children.iter().rev());
             None
         }
@@ -494,8 +569,8 @@ impl<'a, V> Iterator for TreeIter<'a, V> {
             let (_, nodes) = self.rest.last_mut()?;
             match nodes.next() {
                 None => drop(self.rest.pop()),
-                Some(TreeNode::Leaf(key, value)) => return Some((key, value)),
-                Some(TreeNode::Branch(branch)) => self.rest.push((branch.position, branch.children.iter())),
+                Some(TreeNode::Leaf(key, value, _)) => return Some((key, value)),
+                Some(TreeNode::Branch(branch, _)) => self.rest.push((branch.position, branch.children.iter())),
             }
         }
     }
@@ -516,10 +591,14 @@ impl<V> Drop for TreeBranch<V> {
 /// does not recurse.
 fn orphan<V>(nodes: &mut Arc<[TreeNode<V>]>, doomed: &mut Vec<Arc<[TreeNode<V>]>>) {
     for node in Arc::get_mut(nodes).into_iter().flatten() {
-        if let TreeNode::Branch(branch) = node
+        if let TreeNode::Branch(branch, _) = node
             && Arc::strong_count(&branch.children) == 1
         {
             doomed.push(mem::take(&mut branch.children));
         }
     }
 }
+
+// The overheads of rows in `footprint.rs` rely on this size.
+#[cfg(all(test, target_pointer_width = "64"))]
+const _: () = assert!(size_of::<TreeNode<Arc<u64>>>() == 48);

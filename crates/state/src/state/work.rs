@@ -123,6 +123,7 @@ impl WorkEstimator<'_> {
             | Command::QuerySet { .. }
             | Command::QueryDelete { .. }
             | Command::AutopilotSet { .. }
+            | Command::SetPrefixQuota { .. }
             | Command::Config(_)
             | Command::Fenced { .. }
             | Command::Conditional { .. }

@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use super::{CompareTarget, EtcdChange, EtcdKeySpace, EtcdLease, EtcdOp, EtcdRefusal, EtcdTxn, PutOp};
-use crate::limits::MAX_RECOVERY_DELAY;
+use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, MAX_RECOVERY_DELAY};
 use crate::state::lifecycle::RestoreContext;
 use crate::state::refusal::{self, Result};
 use crate::state::{CommandExecution, CommandReply, Key, LogTime, SessionStatus, State};
@@ -41,7 +41,22 @@ fn queue_suffix(lease: i64) -> String {
     format!("/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs())
 }
 
+impl PutOp {
+    /// Whether it writes the key of a lock or an election, which has a lease and a small value. `is_claim` is
+    /// [that of its transaction](EtcdTxn::is_claim).
+    pub(in crate::state) fn is_of_lock(&self, is_claim: bool) -> bool {
+        let Some(lease) = self.lease.filter(|lease| *lease != 0) else { return false };
+        self.value.as_ref().is_none_or(|value| value.len() <= LOCK_VALUE_ABOVE_QUOTA)
+            && (is_claim || self.key.as_bytes().ends_with(queue_suffix(lease).as_bytes()))
+    }
+}
+
 impl EtcdTxn {
+    /// Whether its puts of leased keys are claims.
+    pub(in crate::state) fn is_claim(&self) -> bool {
+        self.comparisons().any(|compare| !matches!(compare.target, CompareTarget::Modified(_)))
+    }
+
     /// The puts of all branches, if there is any comparison.
     fn conditional_puts(&self) -> impl Iterator<Item = &PutOp> {
         let is_conditional = self.comparisons().next().is_some();
@@ -115,7 +130,7 @@ impl State {
         if let EtcdChange::Txn(txn) = change
             && semantics.protects_etcd_holders()
         {
-            let is_claim = txn.comparisons().any(|compare| !matches!(compare.target, CompareTarget::Modified(_)));
+            let is_claim = txn.is_claim();
             for put in txn.conditional_puts() {
                 if let Some(refusal) = self.check_claim(put, is_claim, step.time)? {
                     return Ok(CommandReply::Etcd(Err(refusal)));

@@ -23,7 +23,7 @@ pub(super) fn is_lock_flags(flags: u64) -> bool {
 
 impl KvRow {
     /// Whether the key exists only for a lock: it has the flags of one, or taking the lock has created it.
-    pub(super) fn belongs_to_lock(&self) -> bool {
+    pub(in crate::state) fn belongs_to_lock(&self) -> bool {
         self.is_made_by_lock || is_lock_flags(self.flags)
     }
 

@@ -23,6 +23,7 @@ mod rules;
 mod stamp;
 pub(super) mod tables;
 mod trims;
+mod usage;
 mod versions;
 
 use std::sync::Arc;
@@ -302,9 +303,8 @@ impl State {
             FolderChange::SetRule { rule, .. } => rule.is_some(),
             FolderChange::SetExtendedRule { .. } => true,
             FolderChange::Commit(commit) => {
-                let mut staged = commit.upload.iter().flat_map(|(id, _)| self.folders.uploads.edits(*id));
                 let is_full = commit.draft.is_some() && self.folders.drafts.edits.bytes() >= DRAFTS_BEYOND_QUOTA;
-                is_full || commit.edits.iter().any(writes) || staged.any(writes)
+                is_full || commit.edits.iter().any(writes) || self.staged_edits(commit).any(writes)
             }
             FolderChange::Publish { prefix, name, .. }
             | FolderChange::Merge { merged: FolderCommit { prefix, .. }, name, .. } => {
@@ -312,6 +312,11 @@ impl State {
             }
             _ => false,
         }
+    }
+
+    /// The edits of the upload that a commit names.
+    pub(super) fn staged_edits<'a>(&'a self, commit: &'a FolderCommit) -> impl Iterator<Item = &'a KeyEdit> {
+        commit.upload.iter().flat_map(|(id, _)| self.folders.uploads.edits(*id))
     }
 
     /// When [`State::pass_folders`] has something to do.

@@ -65,7 +65,7 @@ pub(in crate::state) static STAMPS: TableDeclaration<AuthorStamp> = TableDeclara
     name: "authors and messages of versions",
     kind: "Version",
     of: |state| &state.kv.tracking.versions.stamps,
-    load: |state, key, row| drop(state.tracking_mut().versions.stamps.insert(key, row)),
+    load: |state, key, row| state.tracking_mut().versions.load_stamp(key, row),
     lifecycle: TableLifecycle {
         backup: OnBackup::Saved,
         restore: OnRestore::Adopt { renew: |row, _| Some(row.clone()), stamp: None, adopt: adopt_versions },

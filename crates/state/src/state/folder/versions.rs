@@ -15,7 +15,7 @@ use crate::state::digest::RowHash;
 use crate::state::index::OrdSet;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::relocation::{self, RelocationPortion};
-use crate::state::table::{self, Table, TableRow};
+use crate::state::table::{self, KeySelection, Table, TableRow};
 use crate::state::{CommandExecution, Key, KvRow, State, WatchSubject};
 
 /// What a client writes into a key.
@@ -187,7 +187,7 @@ impl KeyVersionTable {
         let revision = version.revision;
         self.load(version_key(key.as_bytes(), revision), version);
         if let Some(stamp) = stamp.filter(|_| self.stamp(revision).is_none()) {
-            self.stamps.insert(Key::from(&revision.to_be_bytes()[..]), stamp);
+            self.load_stamp(Key::from(&revision.to_be_bytes()[..]), stamp);
         }
     }
 
@@ -201,8 +201,11 @@ impl KeyVersionTable {
         for &(KeyVersionRow { revision, .. }, _) in &displaced {
             self.rows.remove(version_key(key.as_bytes(), revision).as_bytes());
             self.by_revision.remove(&(revision, key.clone()));
-            if self.between(revision, revision.saturating_add(1)).next().is_none() {
-                self.stamps.remove(&revision.to_be_bytes());
+            let first = self.keys_at(revision).next().cloned();
+            match first {
+                None => drop(self.stamps.remove(&revision.to_be_bytes())),
+                Some(first) if first > *key => self.charge_stamp(revision),
+                Some(_) => {}
             }
         }
         displaced
@@ -210,8 +213,48 @@ impl KeyVersionTable {
 
     pub(super) fn load(&mut self, key: Key, version: KeyVersionRow) {
         let (name, revision) = split(&key);
-        self.by_revision.insert((number_of(revision), name));
+        let revision = number_of(revision);
+        self.by_revision.insert((revision, name.clone()));
         self.rows.insert(key, version);
+        if self.stamp(revision).is_some() && self.keys_at(revision).next() == Some(&name) {
+            let second = self.keys_at(revision).nth(1).map(|key| version_key(key.as_bytes(), revision));
+            second.into_iter().for_each(|second| self.rows.charge(second, 0));
+            self.charge_stamp(revision);
+        }
+    }
+
+    pub(super) fn load_stamp(&mut self, key: Key, stamp: impl Into<Arc<AuthorStamp>>) {
+        let revision = number_of(key.as_bytes());
+        self.stamps.insert(key, stamp);
+        self.charge_stamp(revision);
+    }
+
+    /// The keys that have a version of this revision, in their order.
+    fn keys_at(&self, revision: u64) -> impl Iterator<Item = &Key> {
+        self.between(revision, revision.saturating_add(1)).map(|(_, key)| key)
+    }
+
+    /// A stamp has no prefix, so it counts towards the usage of the first key of its revision.
+    fn charge_stamp(&mut self, revision: u64) {
+        let bytes = self.stamps.usage(KeySelection::Exact(&revision.to_be_bytes())).bytes;
+        let first = self.keys_at(revision).next().map(|key| version_key(key.as_bytes(), revision));
+        if let Some(first) = first.filter(|_| bytes > 0) {
+            self.rows.charge(first, bytes);
+        }
+    }
+
+    /// Panics unless each version counts as its own footprint, and the first of each revision as that of its stamp too.
+    pub(in crate::state) fn assert_charges(&self) {
+        for (key, version) in self.rows.prefix(b"", None) {
+            let mut alone = Table::<KeyVersionRow>::default();
+            alone.insert(key.clone(), version.clone());
+            let mut expected = alone.bytes_under(b"");
+            if self.keys_at(version.revision).next() == Some(&split(key).0) {
+                expected += self.stamps.bytes_under(&version.revision.to_be_bytes());
+            }
+            let charged = self.rows.usage(KeySelection::Exact(key.as_bytes())).bytes;
+            debug_assert_eq!(charged, expected, "the usage of the version {key:?} is miscounted");
+        }
     }
 }
 
@@ -323,7 +366,7 @@ impl State {
             let is_old = versions.rows.newest(all.as_bytes()).is_some_and(|newest| newest > *revision);
             if let Some(version) = versions.rows.get(row.as_bytes()).filter(|it| is_old && it.value().is_some()) {
                 let erased = KeyVersionRow { content: KeyVersionContent::Erased, ..KeyVersionRow::clone(version) };
-                versions.rows.insert(row, erased);
+                versions.load(row, erased);
             }
         }
         self.erase_drafts(&erasure.drafts, step);

@@ -146,6 +146,8 @@ rules! {
     counts_size_classes since 13;
     /// Before, only the node id of a revoked host was kept.
     names_revoked_hosts since 13;
+    /// Before, no prefix had a quota, so a backup says nothing about them.
+    has_prefix_quotas since 13;
 }
 
 impl Semantics {

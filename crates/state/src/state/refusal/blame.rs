@@ -45,6 +45,7 @@ impl State {
             TooManyWaiters => RefusalBlame::Full("waits for locks"),
             NoSpaceForLongName => RefusalBlame::Full("long names"),
             TooManyRules => RefusalBlame::Full("rules"),
+            TooManyPrefixQuotas => RefusalBlame::Full("quotas of prefixes"),
             TooManyJoinTokens => RefusalBlame::Full("join tokens"),
             TooManyRetiredRoots => RefusalBlame::Full("root certificates"),
             RevisionsExhausted => RefusalBlame::Full("indexes"),
@@ -62,6 +63,7 @@ impl State {
             // In the order of `table.rs`.
             SequenceZero | IncarnationFromFuture | TooManyOpenRequests | RequestIdReused
             | RequestIdOfAnotherToken | ClusterLockDelayTooLong | ClusterYields => RefusalBlame::Client,
+            PrefixQuotaExceeded { .. } | InvalidQuotaPrefix { .. } => RefusalBlame::Client,
             EmptyKey | KeyTooLong { .. } | ValueTooLarge { .. } | VerbNotFenceable
             | LockedTwice { .. } | LockWaitTooLong { .. } | LockHasTwin { .. } => RefusalBlame::Client,
             CampaignChanged | CampaignNeedsExactSession | CampaignValueTooLarge { .. } | InstanceCannotLead { .. }

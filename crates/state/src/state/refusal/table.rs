@@ -22,6 +22,7 @@ use crate::limits::{
 };
 use crate::state::etcd::InvalidTxn;
 use crate::state::folder::{INVALID_VALUE, REVIEW_REQUIRED};
+use crate::state::prefix_quota::KeySpace;
 use crate::state::replica::{READ_ONLY_COPY, ReplicatedDataset};
 use crate::state::txn::READS_TOO_MUCH;
 use crate::state::{Key, QUOTA_EXCEEDED};
@@ -40,6 +41,14 @@ refusals! {
     5 QuotaExceeded { bytes: u64, quota: u64 } =>
         "{QUOTA_EXCEEDED}: the cluster stores {bytes} bytes, and its quota is {quota}. Delete data, or raise the \
          quota with quorate operator cluster set -quota-bytes";
+    260 PrefixQuotaExceeded { space: KeySpace, prefix: Key, bytes: u64, quota: u64 } =>
+        "{QUOTA_EXCEEDED}: the prefix {prefix:?} of the key space {space} would store {bytes} bytes, and its quota is \
+         {quota}. Delete data under it, or have an operator raise the quota with quorate quota set";
+    261 InvalidQuotaPrefix { space: KeySpace } =>
+        "the prefix of a quota is text of at most {} bytes{}", crate::limits::MAX_QUOTA_PREFIX, prefix_form(*space);
+    262 TooManyPrefixQuotas =>
+        "a cluster has at most {} quotas of prefixes: delete some, or give a shorter prefix one quota for several",
+        crate::limits::MAX_PREFIX_QUOTAS;
     6 SettingsNeedUpgrade => "these settings need cluster version 8";
     7 ClusterLockDelayTooLong => "locks can be delayed by at most {MAX_RECOVERY_DELAY:?}";
     8 FactsNeedUpgrade => "this needs cluster version 9";
@@ -317,6 +326,15 @@ refusals! {
         "the lease {lease:x} has the key {key:?} in this cluster: wait until it has ended on one side, or revoke it";
     251 ImportedLeaseExists { lease: i64 } =>
         "the lease {lease:x} exists in this cluster too: wait until it has ended on one side, or revoke it";
+}
+
+/// What else the prefix of a quota must look like.
+fn prefix_form(space: KeySpace) -> &'static str {
+    match space {
+        KeySpace::Consul => ", and in Consul's key space it begins with no slash, such as team/",
+        KeySpace::Etcd => ", such as /team/",
+        KeySpace::ZooKeeper => ", and in ZooKeeper's key space it is a valid path, such as /team",
+    }
 }
 
 fn or_empty(session: Option<Uuid>) -> String {

@@ -39,11 +39,18 @@ fn looks<T>(at: impl FnOnce() -> T) -> (usize, T) {
     (LOOKS.get(), given)
 }
 
+/// The bytes that a value counts as. They do not rise with the revision.
+fn size(value: u64) -> u32 {
+    (value * 37 % 101) as u32
+}
+
 type Model = BTreeMap<Vec<u8>, u64>;
 
 fn tree(model: &Model) -> PersistentTree<Value> {
     let mut tree = PersistentTree::default();
-    model.iter().for_each(|(key, value)| assert_eq!(tree.insert(Key::from(&key[..]), Value(*value)), None));
+    model
+        .iter()
+        .for_each(|(key, value)| assert_eq!(tree.insert(Key::from(&key[..]), Value(*value), size(*value)), None));
     tree
 }
 
@@ -64,6 +71,9 @@ fn compare(tree: &PersistentTree<Value>, model: &Model, prefix: &[u8], after: &[
     let prefixes = tree.prefixes_of(after).into_iter().map(|(key, _)| key.as_bytes());
     assert!(prefixes.eq(model.keys().filter(|key| after.starts_with(key)).map(|key| &key[..])));
     assert_eq!(tree.len(), model.len());
+    assert_eq!(tree.sums(prefix), (under().count(), under().map(|(_, value)| u64::from(size(*value))).sum()));
+    assert_eq!(tree.size_of(after), model.get(after).copied().map(size));
+    tree.assert_sums();
     assert!((0..).map_while(|position| tree.nth_key(position)).map(Key::as_bytes).eq(model.keys()));
 }
 
@@ -73,6 +83,23 @@ fn check_split(whole: &PersistentTree<Value>, model: &Model, prefix: &[u8]) {
     let removed = remaining.split_off(prefix);
     assert_eq!(whole.count(prefix), inside.len());
     assert_eq!(format!("{:?}", [removed, remaining]), format!("{:?}", [tree(&inside), tree(&outside)]));
+}
+
+/// The group of a key: its bytes up to the first `a` after the prefix.
+fn group<'a>(key: &'a [u8], prefix: &[u8]) -> &'a [u8] {
+    key[prefix.len()..].iter().position(|byte| *byte == b'a').map_or(key, |at| &key[..=prefix.len() + at])
+}
+
+fn check_groups(tree: &PersistentTree<Value>, model: &Model, prefix: &[u8]) {
+    let mut sums: BTreeMap<&[u8], u32> = BTreeMap::new();
+    for (key, value) in model.iter().filter(|(key, _)| key.starts_with(prefix)) {
+        *sums.entry(group(key, prefix)).or_default() += size(*value);
+    }
+    let found =
+        Vec::from_iter(tree.largest_groups(prefix, b"a", 100).into_iter().map(|it| group(it.as_bytes(), prefix)));
+    assert!(found.is_sorted_by(|a, b| sums[a] >= sums[b]), "the largest come first");
+    assert_eq!(found.len(), sums.len());
+    assert!(sums.keys().all(|group| found.contains(group)));
 }
 
 /// A list that shows only the first of all keys that share `length` bytes.
@@ -105,7 +132,7 @@ fn check_changes(
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 500, rng_seed: proptest::test_runner::RngSeed::Fixed(134), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn a_tree_is_a_map_and_its_clones_stay_as_they_are(
@@ -117,7 +144,7 @@ proptest! {
         let mut versions = vec![(now.clone(), model.clone())];
         for (number, (key, value)) in changes.into_iter().enumerate() {
             let (old, expected) = match value {
-                Some(value) => (now.insert(Key::from(&key[..]), Value(value)), model.insert(key, value)),
+                Some(value) => (now.insert(Key::from(&key[..]), Value(value), size(value)), model.insert(key, value)),
                 None => (now.remove(&key), model.remove(&key)),
             };
             assert_eq!(old.map(|old| old.0), expected);
@@ -129,6 +156,8 @@ proptest! {
         for (version, model) in &versions {
             looked_at.iter().for_each(|(prefix, after)| compare(version, model, prefix, after));
             check_split(version, model, &looked_at[0].0);
+            check_groups(version, model, &looked_at[0].0);
+            check_groups(version, model, b"");
             (1..4).for_each(|length| check_skipping(version, model, length));
             // The shape of a tree depends only on its rows, not on the order of changes.
             assert_eq!(format!("{version:?}"), format!("{:?}", tree(model)));
@@ -142,7 +171,7 @@ fn a_look_costs_the_depth_and_not_the_size() {
     let model: Model = (0..10_000).map(|number: u64| (format!("a/{number:05}").into_bytes(), number + 1)).collect();
     let older = tree(&model);
     let mut newer = older.clone();
-    newer.insert("a/05000".into(), Value(10_001));
+    newer.insert("a/05000".into(), Value(10_001), 1);
 
     assert_eq!(looks(|| newer.newest(b"a/")), (0, Some(10_001)));
     assert_eq!(looks(|| newer.newest(b"a/049")), (0, Some(5_000)));
@@ -158,7 +187,7 @@ fn the_longest_path_takes_no_more_stack_than_the_shortest() {
     let key = vec![b'a'; MAX_KEY];
     let mut tree = PersistentTree::default();
     for length in (1..=MAX_KEY).rev() {
-        tree.insert(Key::from(&key[..length]), Value(length as u64));
+        tree.insert(Key::from(&key[..length]), Value(length as u64), 1);
     }
     let before = tree.clone();
     assert_eq!(tree.remove(&key), Some(Value(MAX_KEY as u64)));

@@ -39,6 +39,7 @@ use super::digest::RowHash;
 use super::formats::Semantics;
 use super::lifecycle::RestoreContext;
 use super::memory_plan::MemoryPlan;
+use super::prefix_quota::PrefixUsage;
 use super::table::{Table, TableRow, id};
 use super::{CommandExecution, CommandReply, Key, LogTime, SessionQuota, State, WatchSubject};
 use crate::codec::stored;
@@ -153,6 +154,16 @@ impl ZooKeeperTree {
     /// The number of all nodes below a node. The cost does not depend on that number.
     pub fn descendants(&self, path: &str) -> usize {
         self.nodes.descendants(path)
+    }
+
+    /// See [`ZnodeTable::usage`].
+    pub(super) fn usage(&self, path: &[u8]) -> PrefixUsage {
+        self.nodes.usage(path)
+    }
+
+    /// See [`ZnodeTable::largest_children`].
+    pub(super) fn largest_children(&self, path: &[u8], count: usize) -> Vec<Key> {
+        self.nodes.largest_children(path, count)
     }
 
     /// The paths of the ephemeral nodes of a session.
@@ -316,13 +327,13 @@ impl State {
         let semantics = self.semantics();
         // Recent watch events may take half of the memory that is planned for clients.
         let event_memory = self.server_memory().map(|memory| MemoryPlan::of(memory).clients / 2);
-        let namespace = self.zookeeper_mut();
+        let namespace = Arc::make_mut(&mut self.zookeeper);
         namespace.events.memory = event_memory;
         Ok(CommandReply::ZooKeeper(match change {
             ZooKeeperChange::Open(..) if is_delayed => ZooKeeperOutcome::Delayed,
             ZooKeeperChange::Open(handshake, quota) => namespace.open(handshake, quota, step)?,
             ZooKeeperChange::Resume(handshake) => namespace.resume(handshake, step)?,
-            ZooKeeperChange::Write(batch) => namespace.execute(batch, space, semantics, step)?,
+            ZooKeeperChange::Write(batch) => namespace.execute(batch, space, &self.prefix_quotas, semantics, step)?,
             ZooKeeperChange::Expire { timer, term } => match namespace.session(*timer).filter(|_| *term == step.term) {
                 Some(session) => {
                     ZooKeeperOutcome::Done { zxid: namespace.close(&session.clone(), step), has_more: false }

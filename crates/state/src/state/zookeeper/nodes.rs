@@ -6,7 +6,8 @@ use bytes::Bytes;
 
 use super::{Znode, ZnodeAcl, ZnodeAclEntry, ZnodePermission, path};
 use crate::state::index::OrdSet;
-use crate::state::table::Table;
+use crate::state::prefix_quota::PrefixUsage;
+use crate::state::table::{KeySelection, Table};
 use crate::state::{Key, LogTime};
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -48,6 +49,30 @@ impl ZnodeTable {
         // The keys of children begin with the path and a zero byte, and those of deeper nodes with the path and a
         // slash. Each difference counts the keys with one of these prefixes.
         from(0) - from(1) + from(b'/') - from(b'/' + 1)
+    }
+
+    /// The usage of a node with all nodes below it. The cost does not depend on their number.
+    pub fn usage(&self, path: &[u8]) -> PrefixUsage {
+        if path == path::ROOT.as_bytes() {
+            return self.rows.usage(KeySelection::Prefix(b""));
+        }
+        let Some(slash) = path.iter().rposition(|byte| *byte == b'/') else { return PrefixUsage::default() };
+        let own = Key::joined(&[&path[..slash], b"\0", &path[slash + 1..]]);
+        let (children, deeper) = (Key::joined(&[path, b"\0"]), Key::joined(&[path, b"/"]));
+        self.rows.usage(KeySelection::Exact(own.as_bytes()))
+            + self.rows.usage(KeySelection::Prefix(children.as_bytes()))
+            + self.rows.usage(KeySelection::Prefix(deeper.as_bytes()))
+    }
+
+    /// The paths of the `count` largest children of a node, and of the `count` children with the most below them.
+    pub fn largest_children(&self, path: &[u8], count: usize) -> Vec<Key> {
+        let parent = path.strip_suffix(b"/").unwrap_or(path);
+        let mut keys = self.rows.largest_groups(&[parent, b"\0"].concat(), b"", count);
+        keys.extend(self.rows.largest_groups(&[parent, b"/"].concat(), b"/\0", count));
+        let names = keys
+            .into_iter()
+            .filter_map(|key| key.as_bytes()[parent.len() + 1..].split(|it| b"/\0".contains(it)).next());
+        names.map(|name| Key::joined(&[parent, b"/", name])).collect()
     }
 
     pub fn owned_by(&self, session: i64) -> impl Iterator<Item = &Key> {

@@ -16,6 +16,7 @@ use super::{
 use crate::limits::{EPHEMERALS_ABOVE_QUOTA, LOCK_VALUE_ABOVE_QUOTA, MAX_ENTRY, MAX_ZNODE_ACL, MAX_ZNODE_GRANTS, MIB};
 use crate::state::footprint::{CollectionFootprint, row_overhead};
 use crate::state::formats::Semantics;
+use crate::state::prefix_quota::{KeySpace, PrefixQuotaTable, ScopedQuota};
 use crate::state::refusal::Refusal;
 use crate::state::table::id;
 use crate::state::{CommandExecution, LogTime};
@@ -101,6 +102,8 @@ pub enum ZooKeeperErrorCode {
     NoWatcher = -121,
     ReconfigDisabled = -123,
     QuotaExceeded = -125,
+    /// A write to a read-only server. It never enters the log.
+    NotReadOnly = -119,
 }
 
 /// The result of a [`ZnodeWriteRequest`].
@@ -126,8 +129,8 @@ pub struct FailedZnodeOp {
     pub code: ZooKeeperErrorCode,
 }
 
-/// How full the cluster is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// How full the cluster or a subtree with a quota is. Later variants admit less.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum QuotaFullness {
     Free,
     /// Only empty containers still fit, because the recipes for locks need them.
@@ -210,6 +213,7 @@ impl ZooKeeperTree {
         &mut self,
         batch: &ZnodeWriteBatch,
         space: QuotaFullness,
+        quotas: &PrefixQuotaTable,
         semantics: Semantics,
         step: &mut CommandExecution<'_>,
     ) -> Result<ZooKeeperOutcome, Refusal> {
@@ -229,6 +233,7 @@ impl ZooKeeperTree {
             credentials: &batch.credentials,
             time: batch.time,
             space,
+            quotas,
             semantics,
         };
         let mut written = self.write(step, |writer| Vec::from_iter(writes.map(|ops| writer.transact(&author, ops))));
@@ -245,7 +250,9 @@ struct ZnodeWriteContext<'a> {
     session: i64,
     credentials: &'a ZooKeeperCredentials,
     time: u64,
+    /// How full the cluster is.
     space: QuotaFullness,
+    quotas: &'a PrefixQuotaTable,
     semantics: Semantics,
 }
 
@@ -376,16 +383,17 @@ impl<'a> ZnodeWriter<'a> {
         let parent_path = path::parent(path).ok_or(ZooKeeperErrorCode::BadArguments)?;
         let parent = self.find(author, parent_path, ZnodePermission::Create)?;
         let path = if is_sequential { format!("{path}{:010}", parent.created) } else { path.into() };
+        let space = self.fullness(author, &path);
         match () {
             () if !author.accepts(&path) => return Err(ZooKeeperErrorCode::BadArguments),
             () if self.nodes.get(&path).is_some() => return Err(ZooKeeperErrorCode::NodeExists),
             () if parent.owner().is_some() => return Err(ZooKeeperErrorCode::NoChildrenForEphemerals),
             // Nothing would enforce such a quota.
             () if parent_path == path::QUOTA => return Err(ZooKeeperErrorCode::Unimplemented),
-            () if author.space != QuotaFullness::Free && self.owns_many(&node) => {
+            () if space != QuotaFullness::Free && self.owns_many(&node) => {
                 return Err(ZooKeeperErrorCode::QuotaExceeded);
             }
-            () => check_size(&node, author.semantics.max_znode_data()).and(author.space.admits(&node))?,
+            () => check_size(&node, author.semantics.max_znode_data()).and(space.admits(&node))?,
         }
         // Equal lists share their memory.
         let acl = if node.acl == parent.acl { parent.acl.clone() } else { node.acl.clone() };
@@ -395,6 +403,20 @@ impl<'a> ZnodeWriter<'a> {
         let (children, created) = (parent.children + 1, parent.created + 1);
         self.insert(&path, node, Znode { children, created, pzxid: zxid, ..Znode::clone(&parent) });
         Ok(ZnodeOpResult::Created(path, stat))
+    }
+
+    /// The fullest of the cluster, and of the subtrees with a quota that have this path. It sees the earlier operations
+    /// of the batch, so only one of them can exceed a quota.
+    fn fullness(&self, author: &ZnodeWriteContext<'_>, path: &str) -> QuotaFullness {
+        let mut fullest = author.space;
+        for ScopedQuota { prefix, quota, .. } in author.quotas.covering(KeySpace::ZooKeeper, path.as_bytes()) {
+            fullest = fullest.max(match self.nodes.usage(prefix).bytes {
+                bytes if bytes < quota.limit => QuotaFullness::Free,
+                bytes if bytes < quota.ceiling => QuotaFullness::Reserve,
+                _ => QuotaFullness::Exhausted,
+            });
+        }
+        fullest
     }
 
     /// Whether the node is ephemeral, and its session already has as many such nodes as a full cluster allows.
@@ -453,7 +475,7 @@ impl<'a> ZnodeWriter<'a> {
         }
         check_size(&new, author.semantics.max_znode_data())?;
         if new.data_length() + new.acl.bytes() > old.data_length() + old.acl.bytes() {
-            author.space.admits(&new)?;
+            self.fullness(author, path).admits(&new)?;
         }
         let stat = new.stat();
         self.nodes.set(path, Some(new));
