@@ -258,7 +258,7 @@ impl<R: TableRow> Table<R> {
     }
 
     /// The rows whose keys are prefixes of this key, or equal to it. It costs about as much as one lookup.
-    pub fn prefixes_of(&self, key: &[u8]) -> Vec<(&Key, &Arc<R>)> {
+    pub fn prefixes_of<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = (&'a Key, &'a Arc<R>)> {
         self.rows.prefixes_of(key)
     }
 

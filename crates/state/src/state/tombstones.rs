@@ -68,7 +68,7 @@ impl Tombstones {
 
     /// The same with the tombstones of shorter prefixes, for a list that can be empty.
     pub fn newest_around(&self, prefix: &[u8]) -> u64 {
-        let shorter = self.rows.prefixes_of(prefix).into_iter().filter(|(key, _)| !key.as_bytes().is_empty());
+        let shorter = self.rows.prefixes_of(prefix).filter(|(key, _)| !key.as_bytes().is_empty());
         shorter.map(|(_, tombstone)| tombstone.revision).fold(self.newest_under(prefix), u64::max)
     }
 

@@ -12,7 +12,7 @@
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
-use std::{mem, slice};
+use std::{iter, mem, slice};
 
 use quorate_base::visits;
 
@@ -344,24 +344,26 @@ impl<V: HasModifyIndex> PersistentTree<V> {
     }
 
     /// The values whose keys are prefixes of this key, or equal to it, from the shortest on. It descends only once.
-    pub fn prefixes_of(&self, key: &[u8]) -> Vec<(&Key, &V)> {
-        let (mut found, mut next) = (Vec::new(), self.root.as_ref());
-        while let Some(node) = next.take() {
-            let mut candidate = Some(node);
-            if let TreeNode::Branch(branch, _) = node {
-                // A key that ends at a branch is its child for the step 0.
-                let step = step(key, branch.position);
-                next = branch.child(step);
-                candidate = if step == 0 { None } else { branch.child(0) };
-            }
-            if let Some(TreeNode::Leaf(prefix, value, _)) = candidate {
-                visits::record();
-                if key.starts_with(prefix.as_bytes()) {
-                    found.push((prefix, value));
+    pub fn prefixes_of<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = (&'a Key, &'a V)> {
+        let mut next = self.root.as_ref();
+        iter::from_fn(move || {
+            while let Some(node) = next.take() {
+                let mut candidate = Some(node);
+                if let TreeNode::Branch(branch, _) = node {
+                    // A key that ends at a branch is its child for the step 0.
+                    let step = step(key, branch.position);
+                    next = branch.child(step);
+                    candidate = if step == 0 { None } else { branch.child(0) };
+                }
+                if let Some(TreeNode::Leaf(prefix, value, _)) = candidate {
+                    visits::record();
+                    if key.starts_with(prefix.as_bytes()) {
+                        return Some((prefix, value));
+                    }
                 }
             }
-        }
-        found
+            None
+        })
     }
 
     /// The newest change of the values with a prefix, or `None` if there are none.
@@ -382,7 +384,7 @@ impl<V: HasModifyIndex> PersistentTree<V> {
     /// The values with a prefix that have changed after a revision. It skips the branches without any.
     pub fn newer(&self, prefix: &[u8], revision: u64) -> impl Iterator<Item = (&Key, &V)> + use<'_, V> {
         let mut parts = Vec::from_iter(self.under(prefix));
-        std::iter::from_fn(move || {
+        iter::from_fn(move || {
             loop {
                 if parts.last()?.newest() <= revision {
                     parts.pop();

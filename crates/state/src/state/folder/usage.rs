@@ -10,6 +10,8 @@ impl State {
         // Without rules there can still be versions, while they are being trimmed.
         let versions = match keys {
             _ if self.versions().rows.len() == 0 => 0,
+            // Each write under a quota comes here, and this arm allocates nothing.
+            KeySelection::Prefix(prefix) if !prefix.contains(&0) => self.versions().rows.bytes_under(prefix),
             KeySelection::Prefix(prefix) => self.versions().rows.bytes_under(&escaped(prefix)),
             KeySelection::Exact(key) => self.versions().rows.bytes_under(row_key(key, b"").as_bytes()),
         };

@@ -3,21 +3,22 @@
 //! The rule is that of the cluster's quota (`capacity.rs`): once the quota is reached, a command that counts against it
 //! is executed, and undone if it has added data. Two things differ, because a prefix must not take the room of others:
 //!
-//! - Locks, semaphores and the runs of jobs have only a reserve above the quota. After that, only the locks whose keys
-//!   exist go on.
+//! - Locks, semaphores, the runs of jobs and replicas have only a reserve above the quota. After that, only the locks
+//!   whose keys exist go on.
 //! - A large command is refused before the quota is reached, if it would end far above it.
 //!
-//! Deletions, restores and replicas always pass, as does all that the servers do by themselves, such as handing a lock
-//! over. Start at [`State::dispatch_within_prefix_quotas`].
+//! Deletions and restores always pass, as does all that the servers do by themselves, such as handing a lock over.
+//! Start at [`State::dispatch_within_prefix_quotas`].
 
 use bytes::Bytes;
 
-use super::{KeySpace, ScopedQuota};
+use super::{KeySpace, PrefixQuota, ScopedQuota};
 use crate::limits::PREFIX_OVERSHOOT;
 use crate::state::etcd::{EtcdChange, EtcdOp};
 use crate::state::folder::{FolderChange, KeyEdit, KeyWrite};
 use crate::state::migration::{MigrationAction, MigrationChange, MigrationProtocol};
 use crate::state::refusal::{Refusal, Result};
+use crate::state::replica::{ReplicaChange, ReplicaRecord, ReplicaUpdate, ReplicatedDataset};
 use crate::state::txn::{KvVerb, TxnOperation};
 use crate::state::zookeeper::ZooKeeperChange;
 use crate::state::{Command, CommandExecution, CommandReply, Key, State};
@@ -44,6 +45,11 @@ impl AdditionKind {
     fn data_if(counts_against_quota: bool) -> AdditionKind {
         if counts_against_quota { AdditionKind::Data } else { AdditionKind::Reserved }
     }
+
+    /// The usage from which on such a write is refused.
+    fn threshold(self, quota: PrefixQuota) -> u64 {
+        if self == AdditionKind::Data { quota.limit } else { quota.ceiling }
+    }
 }
 
 /// The most that a command may leave under a prefix.
@@ -59,6 +65,8 @@ struct GrowthLimit {
 /// The quotas under which a command can add rows.
 struct CommandAdditions<'a> {
     state: &'a State,
+    /// Whether `quotas` also has those that are far from reached. Without them, a small write allocates nothing.
+    keeps_all: bool,
     quotas: Vec<(ScopedQuota<'a>, AdditionKind)>,
     writes: usize,
     /// At least what those writes add.
@@ -98,22 +106,17 @@ impl State {
         if self.prefix_quotas.is_empty() {
             return Vec::new();
         }
-        let mut additions =
-            CommandAdditions { state: self, quotas: Vec::new(), writes: 0, bytes: 0, is_indirect: false };
-        additions.add_command(command);
-        if step.stamp.as_ref().is_some_and(|stamp| stamp.message.len() > SHORT_MESSAGE) {
-            additions.add_deletions(command);
-        }
-        let CommandAdditions { mut quotas, writes, bytes, is_indirect, .. } = additions;
-        let is_large = is_indirect || (writes > 1 && bytes > PREFIX_OVERSHOOT);
+        let additions = CommandAdditions::of(self, command, step, false);
+        let is_large = additions.is_indirect || (additions.writes > 1 && additions.bytes > PREFIX_OVERSHOOT);
+        let mut quotas = if is_large { CommandAdditions::of(self, command, step, true) } else { additions }.quotas;
         // A command has only one key space.
         quotas.sort_unstable_by(|(a, a_kind), (b, b_kind)| b.prefix.cmp(a.prefix).then(a_kind.cmp(b_kind)));
         quotas.dedup_by_key(|(scoped, _)| scoped.prefix);
 
         let mut limits = Vec::new();
         for (ScopedQuota { space, prefix, quota }, kind) in quotas {
-            let threshold = if kind == AdditionKind::Data { quota.limit } else { quota.ceiling };
-            let reached = self.prefix_bytes_from(space, prefix, threshold);
+            let threshold = kind.threshold(quota);
+            let reached = Some(self.prefix_usage(space, prefix).bytes).filter(|bytes| *bytes >= threshold);
             if reached.is_some() || is_large {
                 limits.push(GrowthLimit {
                     space,
@@ -128,7 +131,17 @@ impl State {
     }
 }
 
-impl CommandAdditions<'_> {
+impl<'a> CommandAdditions<'a> {
+    fn of(state: &'a State, command: &Command, step: &CommandExecution<'_>, keeps_all: bool) -> Self {
+        let mut additions =
+            CommandAdditions { state, keeps_all, quotas: Vec::new(), writes: 0, bytes: 0, is_indirect: false };
+        additions.add_command(command);
+        if step.stamp.as_ref().is_some_and(|stamp| stamp.message.len() > SHORT_MESSAGE) {
+            additions.add_deletions(command);
+        }
+        additions
+    }
+
     /// A wrapped command comes here again by itself.
     fn add_command(&mut self, command: &Command) {
         let state = self.state;
@@ -162,6 +175,7 @@ impl CommandAdditions<'_> {
                 }
             }
             Command::Migration(change) => self.add_migration(change),
+            Command::Replica { dataset: ReplicatedDataset::Prefix(prefix), change } => self.add_replica(prefix, change),
             _ => {}
         }
     }
@@ -215,8 +229,7 @@ impl CommandAdditions<'_> {
         match change {
             // The keys below get their first versions.
             FolderChange::SetRule { prefix, .. } | FolderChange::SetExtendedRule { prefix, .. } => {
-                self.add_key(prefix, 0, AdditionKind::Data);
-                self.quotas.extend(state.prefix_quotas.within(prefix.as_bytes()).map(|it| (it, AdditionKind::Data)));
+                self.add_tree(prefix, AdditionKind::Data);
             }
             FolderChange::Commit(commit) => {
                 // A draft also stores its deletions.
@@ -271,6 +284,27 @@ impl CommandAdditions<'_> {
         }
     }
 
+    /// A replica has the reserve, so that it can follow a source with the same quota, whose locks use that reserve.
+    fn add_replica(&mut self, prefix: &Key, change: &ReplicaChange) {
+        let ReplicaChange::Apply { staged, updates, .. } = change else { return };
+        if staged.is_some() {
+            return self.add_tree(prefix, AdditionKind::Reserved);
+        }
+        for update in updates {
+            if let ReplicaUpdate::Put(ReplicaRecord::Key { key, value, .. }) = update {
+                self.add_key(key, value.len(), AdditionKind::Reserved);
+            }
+        }
+    }
+
+    /// Notes writes of unknown size anywhere under a prefix.
+    fn add_tree(&mut self, prefix: &Key, kind: AdditionKind) {
+        let state = self.state;
+        self.is_indirect = true;
+        self.add_key(prefix, 0, kind);
+        state.prefix_quotas.within(prefix.as_bytes()).for_each(|quota| self.add_quota(quota, kind));
+    }
+
     fn add_key(&mut self, key: &Key, size: usize, kind: AdditionKind) {
         self.add(KeySpace::Consul, key.as_bytes(), size, kind);
     }
@@ -280,7 +314,15 @@ impl CommandAdditions<'_> {
         self.writes += 1;
         // Twice, because a folder can keep a version.
         self.bytes += 2 * ((name.len() + size) as u64 + WRITE_OVERHEAD);
-        self.quotas.extend(self.state.prefix_quotas.covering(space, name).map(|quota| (quota, kind)));
+        let state = self.state;
+        state.prefix_quotas.visit_covering(space, name, |quota| self.add_quota(quota, kind));
+    }
+
+    fn add_quota(&mut self, scoped: ScopedQuota<'a>, kind: AdditionKind) {
+        let ScopedQuota { space, prefix, quota } = scoped;
+        if self.keeps_all || self.state.prefix_bytes_at_most(space, prefix) >= kind.threshold(quota) {
+            self.quotas.push((scoped, kind));
+        }
     }
 }
 

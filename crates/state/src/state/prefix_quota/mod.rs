@@ -106,15 +106,19 @@ impl PrefixQuotaTable {
         self.rows.len() == 0
     }
 
-    /// The quotas that apply to a key or a path, from the outermost on. It costs about one lookup.
-    pub fn covering<'a>(&'a self, space: KeySpace, name: &[u8]) -> impl Iterator<Item = ScopedQuota<'a>> + use<'a> {
-        let mut found = Vec::new();
-        if !self.is_empty() {
-            // One byte more than the longest prefix tells all names apart that a quota can tell apart.
-            let name = &name[..name.len().min(MAX_QUOTA_PREFIX + 1)];
-            found = self.rows.prefixes_of(row_key(space, name).as_bytes());
+    /// Visits the quotas that apply to a key or a path, from the outermost on. Every write calls it, so it costs about
+    /// one lookup, and builds its [`row_key`] on the stack.
+    pub fn visit_covering<'a>(&'a self, space: KeySpace, name: &[u8], visit: impl FnMut(ScopedQuota<'a>)) {
+        if self.is_empty() {
+            return;
         }
-        found.into_iter().filter_map(scoped)
+        // One byte more than the longest prefix tells all names apart that a quota can tell apart.
+        let name = &name[..name.len().min(MAX_QUOTA_PREFIX + 1)];
+        let mut key = [b'/'; MAX_QUOTA_PREFIX + 3];
+        key[0] = space as u8;
+        key[1..=name.len()].copy_from_slice(name);
+        let length = 1 + name.len() + usize::from(space == KeySpace::ZooKeeper);
+        self.rows.prefixes_of(&key[..length]).filter_map(scoped).for_each(visit);
     }
 
     /// The quotas of a prefix of Consul's keys, and of all longer ones.

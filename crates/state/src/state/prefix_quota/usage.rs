@@ -67,16 +67,12 @@ impl State {
         largest
     }
 
-    /// The bytes under a prefix, if they are at least `threshold`. Far below it, this visits no draft.
-    pub(super) fn prefix_bytes_from(&self, space: KeySpace, prefix: &[u8], threshold: u64) -> Option<u64> {
-        let at_most = match space {
+    /// At least the bytes under a prefix. Unlike the exact number, this visits no draft.
+    pub(super) fn prefix_bytes_at_most(&self, space: KeySpace, prefix: &[u8]) -> u64 {
+        match space {
             KeySpace::Consul => self.undrafted_usage(KeySelection::Prefix(prefix)).bytes + self.bytes_of_all_drafts(),
             KeySpace::Etcd | KeySpace::ZooKeeper => self.prefix_usage(space, prefix).bytes,
-        };
-        if at_most < threshold {
-            return None;
         }
-        Some(self.prefix_usage(space, prefix).bytes).filter(|bytes| *bytes >= threshold)
     }
 
     fn usage_of(&self, space: KeySpace, keys: KeySelection<'_>) -> PrefixUsage {

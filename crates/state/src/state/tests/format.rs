@@ -729,3 +729,18 @@ fn campaigns_and_runs_of_jobs_keep_their_bytes() {
     assert_eq!((&row.terms, row.needs_validation), (&terms, false));
     check(row, candidacy);
 }
+
+#[test]
+fn quotas_of_prefixes_keep_their_bytes() {
+    use crate::state::prefix_quota::{KeySpace, PrefixQuota};
+    let command = |space, bytes| Command::SetPrefixQuota { space, prefix: "/p".into(), bytes };
+    let commands =
+        [command(KeySpace::Consul, None), command(KeySpace::Etcd, Some(0)), command(KeySpace::ZooKeeper, Some(300))];
+    let pinned =
+        ["04e298031500002b00022f700000", "049236219d00002b01022f70010000", "041853871a00002b02022f7001fb2c0100"];
+    for (command, hex) in commands.into_iter().zip(pinned) {
+        assert_eq!(command.first_version(), 13, "{command:?}");
+        check(entry(command), hex);
+    }
+    check(PrefixQuota { limit: 1, ceiling: 300 }, "0dd74ba1d401fb2c01");
+}

@@ -247,6 +247,10 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::ROOTS, Command::InstallRoot { root: root.into(), key: Secret(name.clone()) }),
         (id::AUTHORITY, Command::Authority(authority.into())),
         (id::AUTOPILOT, Command::AutopilotSet { config: autopilot, cas: None }),
+        (
+            id::PREFIX_QUOTAS,
+            Command::SetPrefixQuota { space: Default::default(), prefix: mark.into(), bytes: Some(1 << 30) },
+        ),
         (id::QUERIES, Command::QuerySet { id, new, query: query.into() }),
         (id::TOKENS, acl(token(1))),
         cluster_ca,
@@ -383,6 +387,8 @@ fn restores_rebuilds_and_recoveries_do_what_each_table_declares() {
         // After a restore, that of an empty backup, a rebuild, and a recovery.
         let expected: [&[&str]; 4] = match restore {
             RestoreKind::Replace => [&[SAVED], &[], &[SAVED], &[OWN]],
+            // Only a backup of an older format keeps them.
+            RestoreKind::ReplaceUnless if table.id() == id::PREFIX_QUOTAS => [&[SAVED], &[], &[SAVED], &[OWN]],
             RestoreKind::ReplaceUnless => [&[SAVED], &[OWN], &[SAVED], &[OWN]],
             RestoreKind::Keep => [&[OWN], &[OWN], &[], &[OWN]],
             RestoreKind::Clear => {

@@ -13,6 +13,7 @@ mod lifecycle;
 mod model;
 mod past;
 mod planned;
+mod prefix_quota;
 mod procedures;
 mod refusals;
 mod registrations;

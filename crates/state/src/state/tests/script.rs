@@ -40,6 +40,7 @@
 
 mod campaign;
 mod folder;
+mod quota;
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -75,11 +76,12 @@ impl goldenscript::Runner for Runner {
         let output = match line.name.as_str() {
             "versions" | "drafts" | "reports" | "folder" => folder::read(&self.state, &line.name, &mut args)?,
             "candidacy" | "leader" | "runs" => campaign::read(&self.state, &line.name, &mut args),
-            "rule" | "drop-rule" | "erase" | "push" | "upload" | "publish" | "merge" | "discard" | "report"
-            | "keep-history" | "put" | "delete" | "delete-tree" | "fenced" | "lock" | "call-off" | "let-go"
-            | "pass" | "acquire" | "release" | "session" | "destroy" | "expire" | "node" | "service" | "check"
-            | "deregister" | "txn" | "query" | "requery" | "drop-query" | "autopilot" | "place" | "upgrade"
-            | "configure" | "campaign" | "resign" | "record" | "forget" => {
+            "quotas" | "usage" | "largest" => quota::read(&self.state, &line.name, &mut args)?,
+            "quota" | "rule" | "drop-rule" | "erase" | "push" | "upload" | "publish" | "merge" | "discard"
+            | "report" | "keep-history" | "put" | "delete" | "delete-tree" | "fenced" | "lock" | "call-off"
+            | "let-go" | "pass" | "acquire" | "release" | "session" | "destroy" | "expire" | "node" | "service"
+            | "check" | "deregister" | "txn" | "query" | "requery" | "drop-query" | "autopilot" | "place"
+            | "upgrade" | "configure" | "campaign" | "resign" | "record" | "forget" => {
                 let request = request(&mut args)?;
                 let fence = fence(&mut args)?;
                 let command = match (folder::annotation(&mut args)?, command(&line.name, &mut args)?) {
@@ -375,6 +377,7 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
     Ok(match name {
         _ if folder::WRITES.contains(&name) => folder::change(name, args)?,
         _ if campaign::WRITES.contains(&name) => campaign::change(name, args)?,
+        "quota" => quota::change(args)?,
         "put" => {
             let key = Key::from(args.next_pos().unwrap_or(""));
             Command::KvSet { key, value: value(args), flags, cas }
@@ -678,6 +681,11 @@ fn query_scripts() {
 #[test]
 fn autopilot_scripts() {
     run("autopilot");
+}
+
+#[test]
+fn prefix_quota_scripts() {
+    run("prefix_quota");
 }
 
 #[test]

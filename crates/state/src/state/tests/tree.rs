@@ -68,7 +68,7 @@ fn compare(tree: &PersistentTree<Value>, model: &Model, prefix: &[u8], after: &[
     let newer = tree.newer(prefix, 25).map(|(key, _)| key.as_bytes());
     assert!(newer.eq(under().filter(|(_, value)| **value > 25).map(|(key, _)| &key[..])));
     assert_eq!(tree.get(after).map(|value| value.0), model.get(after).copied());
-    let prefixes = tree.prefixes_of(after).into_iter().map(|(key, _)| key.as_bytes());
+    let prefixes = tree.prefixes_of(after).map(|(key, _)| key.as_bytes());
     assert!(prefixes.eq(model.keys().filter(|key| after.starts_with(key)).map(|key| &key[..])));
     assert_eq!(tree.len(), model.len());
     assert_eq!(tree.sums(prefix), (under().count(), under().map(|(_, value)| u64::from(size(*value))).sum()));

@@ -409,13 +409,13 @@ impl<'a> ZnodeWriter<'a> {
     /// of the batch, so only one of them can exceed a quota.
     fn fullness(&self, author: &ZnodeWriteContext<'_>, path: &str) -> QuotaFullness {
         let mut fullest = author.space;
-        for ScopedQuota { prefix, quota, .. } in author.quotas.covering(KeySpace::ZooKeeper, path.as_bytes()) {
+        author.quotas.visit_covering(KeySpace::ZooKeeper, path.as_bytes(), |ScopedQuota { prefix, quota, .. }| {
             fullest = fullest.max(match self.nodes.usage(prefix).bytes {
                 bytes if bytes < quota.limit => QuotaFullness::Free,
                 bytes if bytes < quota.ceiling => QuotaFullness::Reserve,
                 _ => QuotaFullness::Exhausted,
             });
-        }
+        });
         fullest
     }
 

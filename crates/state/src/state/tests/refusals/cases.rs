@@ -61,6 +61,7 @@ pub static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
         bounds,
         merges,
         campaigns,
+        prefix_quotas,
     ];
     let mut script = Script::default();
     for area in areas {
@@ -720,4 +721,17 @@ fn campaigns(script: &mut Script) {
     script.refuses(campaign(other, "l", None, Some("gone")));
     script.refuses(campaign(other, "m", None, Some("db")));
     script.refuses(campaign(other, "m", None, Some("web")));
+}
+
+fn prefix_quotas(script: &mut Script) {
+    use crate::state::prefix_quota::KeySpace;
+    let quota = |space, prefix: &str| Command::SetPrefixQuota { space, prefix: prefix.into(), bytes: Some(0) };
+    script.state.upgrade(13, false);
+    script.given(quota(KeySpace::Consul, "full/"));
+    script.refuses(set("full/k", "v"));
+    script.refuses(quota(KeySpace::ZooKeeper, "team"));
+    for number in 1..MAX_PREFIX_QUOTAS {
+        script.state.set_prefix_quota(KeySpace::Etcd, &number.to_string().as_str().into(), Some(0)).unwrap();
+    }
+    script.refuses(quota(KeySpace::Etcd, "one more"));
 }
