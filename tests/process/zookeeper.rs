@@ -2,6 +2,7 @@
 
 mod imports;
 mod monitoring;
+mod opened_backup;
 mod users;
 
 use std::io::{Read, Write};

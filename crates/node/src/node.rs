@@ -14,9 +14,11 @@ mod details;
 mod mesh;
 mod monitor;
 mod obstacles;
+mod prefix_quotas;
 pub mod preflight;
 mod protection;
 mod protocols;
+mod read_only;
 mod recovery;
 mod server;
 mod service;
@@ -50,6 +52,7 @@ use crate::identity::{LocalNodeInfo, VERSION};
 use crate::leader::DatacenterMembers;
 use crate::raft::{ClusterIdStore, RaftNodeInfo, StateViewObserver};
 use crate::serve::ProtocolServer;
+use crate::state::State;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
 use crate::store::Store;
 use crate::telemetry::audit::AuditLogger;
@@ -66,6 +69,8 @@ use server::RunningServer;
 pub use crate::http::Ask;
 #[doc(hidden)]
 pub use preflight::preflight;
+#[doc(hidden)]
+pub use read_only::start_read_only;
 #[doc(hidden)]
 pub use recovery::OfflineDataDirectory;
 
@@ -145,9 +150,13 @@ pub fn start_in(world: World, config: Config) -> BoxFuture<'static, Result<Node>
             )
         })
     } else {
-        Box::new(|_, _| Box::pin(async { Ok(Arc::new(MemoryCheckpoint::default()) as Arc<dyn CheckpointStore>) }))
+        memory_checkpoint()
     };
-    Box::pin(launch(world, config, open, Vec::new()))
+    Box::pin(launch(world, config, open, Vec::new(), None))
+}
+
+fn memory_checkpoint() -> OpenCheckpoint {
+    Box::new(|_, _| Box::pin(async { Ok(Arc::new(MemoryCheckpoint::default()) as Arc<dyn CheckpointStore>) }))
 }
 
 /// Like [`start`], with another checkpoint store. The future is boxed, because an `async fn` is compiled again in every
@@ -170,7 +179,7 @@ pub fn start_observed(
     open_checkpoint: OpenCheckpoint,
     observers: Vec<Arc<dyn StateViewObserver>>,
 ) -> BoxFuture<'static, Result<Node>> {
-    Box::pin(launch(world.with_problems(), config, open_checkpoint, observers))
+    Box::pin(launch(world.with_problems(), config, open_checkpoint, observers, None))
 }
 
 /// What servers and client agents both need before they open their data.
@@ -186,12 +195,14 @@ struct LaunchSetup {
     workers: World,
 }
 
-/// Prepares what every node needs, and then starts a server or a client agent.
+/// Prepares what every node needs, and then starts a server or a client agent. `read_only` is the state of a server that
+/// shows a backup.
 async fn launch(
     mut world: World,
     config: Config,
     open_checkpoint: OpenCheckpoint,
     observers: Vec<Arc<dyn StateViewObserver>>,
+    read_only: Option<Box<State>>,
 ) -> Result<Node> {
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
@@ -228,7 +239,7 @@ async fn launch(
     let workers = pool(&world, &config, Pool::Workers)?;
     let setup = LaunchSetup { process, machine, ui, audit, dir, advertise, workers };
     if config.server {
-        Box::pin(launch_server(&world, config, setup, open_checkpoint, observers)).await
+        Box::pin(launch_server(&world, config, setup, open_checkpoint, observers, read_only)).await
     } else {
         Box::pin(launch_client(&world, config, setup)).await
     }
@@ -274,6 +285,7 @@ async fn launch_server(
     setup: LaunchSetup,
     open_checkpoint: OpenCheckpoint,
     mut observers: Vec<Arc<dyn StateViewObserver>>,
+    read_only: Option<Box<State>>,
 ) -> Result<Node> {
     let LaunchSetup { process, machine, ui, audit, dir, advertise, workers } = setup;
 
@@ -324,7 +336,7 @@ async fn launch_server(
     }
     let nodes =
         gossip.as_ref().map(|gossip| DatacenterMembers { members: gossip.follow(), dismissals: gossip.dismissals() });
-    let data = (&*dir, wal, copied);
+    let data = (&*dir, wal, copied, read_only);
     let server = Box::pin(bound.start(world, &config, &identity, nodes, data, (open_checkpoint, observers))).await?;
     if let Some(host) = &host {
         // Raft tells its observers only of the views after its first, so hand over the first one here.

@@ -3,6 +3,7 @@
 //! `save` reports success only after it has read the file back and checked it, as a restore does.
 
 mod inspect;
+mod open;
 mod restore;
 mod save;
 mod verify;
@@ -35,10 +36,13 @@ const TICK: Duration = Duration::from_millis(100);
 #[command(after_help = "Examples:\n  \
     quorate snapshot save backup.snap\n  \
     quorate snapshot inspect backup.snap\n  \
+    quorate snapshot open backup.snap\n  \
     quorate snapshot restore backup.snap")]
 pub enum SnapshotCommand {
     /// Shows the content of a backup
     Inspect(inspect::SnapshotInspectArgs),
+    /// Serves a backup read-only, in the protocols of Consul, etcd and ZooKeeper
+    Open(open::SnapshotOpenArgs),
     /// Replaces the content of the cluster with a backup
     Restore(restore::SnapshotRestoreArgs),
     /// Saves a backup to a file
@@ -50,6 +54,7 @@ pub enum SnapshotCommand {
 pub async fn run(cx: &mut CliContext, snapshot: SnapshotCommand) -> anyhow::Result<ExitCode> {
     match snapshot {
         SnapshotCommand::Inspect(inspect) => inspect::run(cx, inspect).await,
+        SnapshotCommand::Open(open) => Box::pin(open::run(cx, open)).await,
         SnapshotCommand::Restore(restore) => restore::run(cx, restore).await,
         SnapshotCommand::Save(save) => save::run(cx, save).await,
         SnapshotCommand::Verify(verify) => Box::pin(verify::run(cx, verify)).await,
@@ -58,17 +63,25 @@ pub async fn run(cx: &mut CliContext, snapshot: SnapshotCommand) -> anyhow::Resu
 
 /// The arguments of every command that reads a backup.
 #[derive(Args)]
-struct BackupFileArgs {
+pub(super) struct BackupFileArgs {
     /// The file with the secret key for an encrypted backup, from age-keygen
     #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
     /// A file from `snapshot save`
-    file: PathBuf,
+    pub file: PathBuf,
 }
 
 impl BackupFileArgs {
     async fn open(&self, cx: &CliContext) -> anyhow::Result<BackupInput<'_>> {
         BackupInput::open(cx, &self.file, self.identity.as_deref()).await
+    }
+
+    /// Reads and checks the file, and keeps its whole state in memory.
+    pub async fn load(&self, cx: &CliContext) -> anyhow::Result<Box<DecodedBackup>> {
+        let mut input = self.open(cx).await?;
+        let mut backup = Box::new(Box::pin(input.check(cx, BackupReadPurpose::Load, |_| Ok(()))).await?);
+        backup.archive.chunks = Vec::new();
+        Ok(backup)
     }
 }
 

@@ -35,9 +35,7 @@ pub struct SnapshotVerifyArgs {
 
 pub async fn run(cx: &mut CliContext, verify: SnapshotVerifyArgs) -> anyhow::Result<ExitCode> {
     let client = verify.http.client(cx).await?;
-    let mut input = verify.source.open(cx).await?;
-    let DecodedBackup { archive, report, .. } = input.check(cx, BackupReadPurpose::Load, |_| Ok(())).await?;
-    drop(archive.chunks);
+    let DecodedBackup { archive, report, .. } = *verify.source.load(cx).await?;
     // What the import leaves out is on neither side.
     if let Some(report) = report {
         write!(cx.err, "{report}")?;

@@ -185,6 +185,7 @@ impl<R: LeasedRow> SessionLessor<R> {
     /// [`Error::Retry`] if this server does not lead, if no majority confirms it, or if the log does not decide about
     /// the end of the session in time.
     pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<RenewResponse<R>> {
+        raft.refuse_if_read_only()?;
         // Have a majority confirm this leader. If a committed entry that is not applied yet may end the session, also
         // wait for a state that contains it.
         let parts = self.world.entropy.portion(RIDE_PARTS) as u32;
@@ -255,7 +256,8 @@ impl<R: LeasedRow> SessionLessor<R> {
             self.reset(|_| term);
             tokio::select! {
                 () = raft.leads_no_more_in(term) => {}
-                () = self.load(&raft) => {}
+                // The sessions of a backup get no leases, so they never end, and have their whole TTL left.
+                () = self.load(&raft), if !raft.is_read_only() => {}
                 () = self.expire(&raft) => {}
             }
         }

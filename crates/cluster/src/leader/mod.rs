@@ -138,7 +138,7 @@ struct LeaderDutiesInner {
     changed_nodes: Arc<ChangedNodes>,
     coordinates: PendingCoordinates,
     /// The tasks, which run until the node stops.
-    tasks: OnceLock<[Task<()>; 5]>,
+    tasks: OnceLock<Vec<Task<()>>>,
 }
 
 impl LeaderDuties {
@@ -170,11 +170,17 @@ impl LeaderDuties {
         let world = &inner.world;
         let duties: Arc<dyn LeaderRequestHandler> = inner.clone();
         inner.raft.serve(&duties);
-        let leases = world.spawn(inner.lessors.clone().run(inner.raft.clone()));
-        let queues = world.spawn(queues::run_timers(world.clone(), inner.raft.clone(), updates.locks.clone()));
-        let autopilot = world.spawn(autopilot::run(inner.clone()));
-        let coordinates = world.spawn(write_coordinates(inner.clone()));
-        let _ = inner.tasks.set([leases, queues, autopilot, coordinates, world.spawn(upkeep(inner.clone()))]);
+        let mut tasks = vec![world.spawn(inner.lessors.clone().run(inner.raft.clone()))];
+        // The other duties only write.
+        if !inner.raft.is_read_only() {
+            tasks.extend([
+                world.spawn(queues::run_timers(world.clone(), inner.raft.clone(), updates.locks.clone())),
+                world.spawn(autopilot::run(inner.clone())),
+                world.spawn(write_coordinates(inner.clone())),
+                world.spawn(upkeep(inner.clone())),
+            ]);
+        }
+        let _ = inner.tasks.set(tasks);
         LeaderDuties { inner }
     }
 

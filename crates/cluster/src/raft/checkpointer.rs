@@ -101,6 +101,13 @@ impl Checkpointer {
         Ok(Checkpointer { world: world.clone(), store, wal, stored, write_lock, is_failing, times })
     }
 
+    /// Takes a state for the one before the first entry. The store gets only the later changes, so the server must never
+    /// start from it again.
+    pub(super) fn begin_with(&self, state: State) {
+        assert!(self.stored().applied.is_none(), "a state replaces that of a checkpoint");
+        self.stored.store(Arc::new(StateView { state, ..StateView::default() }));
+    }
+
     /// The state that the store has on disk. It survives a crash.
     pub(super) fn stored(&self) -> Arc<StateView> {
         self.stored.load_full()

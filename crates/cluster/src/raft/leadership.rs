@@ -39,9 +39,11 @@ pub(super) fn follow(
     changes: ServerMetricsWatch,
     published: Arc<ViewPublisher>,
     activity: Arc<RaftActivityCounters>,
+    is_read_only: bool,
 ) -> LeadershipWatch {
     let (send, leadership) = watch::channel(None);
-    let follow = LeadershipTracker { world: world.clone(), raft, links, published, activity, ready: send };
+    let follow =
+        LeadershipTracker { world: world.clone(), raft, links, published, activity, is_read_only, ready: send };
     world.spawn(follow.run(changes));
     leadership
 }
@@ -57,6 +59,7 @@ struct LeadershipTracker {
     links: Arc<PeerConnections>,
     published: Arc<ViewPublisher>,
     activity: Arc<RaftActivityCounters>,
+    is_read_only: bool,
     ready: watch::Sender<Option<LogClock>>,
 }
 
@@ -136,7 +139,8 @@ impl LeadershipTracker {
                     upgrade::write_before_ready(&self.raft, term, &view.state, new_timeline(&self.world, cause))
                         .await?;
                 }
-                return Some(LogClock::start(term, view.state.log_time(), self.world.clock.now()));
+                let clock = LogClock::start(term, view.state.log_time(), self.world.clock.now());
+                return Some(if self.is_read_only { clock.stopped() } else { clock });
             };
             upgrade::write_before_ready(&self.raft, term, &view.state, change).await?;
             tracing::info!(?change, "stored the cluster version");

@@ -11,18 +11,24 @@ use crate::world::Instant;
 pub(super) struct LogClock {
     pub(super) term: u64,
     base: LogTime,
-    started: Instant,
+    /// `None` if the clock stands still.
+    started: Option<Instant>,
 }
 
 impl LogClock {
     /// `base` is the log time of the last inherited entry.
     pub(super) fn start(term: u64, base: LogTime, now: Instant) -> Self {
-        LogClock { term, base, started: now }
+        LogClock { term, base, started: Some(now) }
+    }
+
+    /// A clock that stays at its base.
+    pub(super) fn stopped(self) -> Self {
+        LogClock { started: None, ..self }
     }
 
     /// The log time at a moment. It never goes back, because the monotonic clock does not.
     pub(super) fn at(&self, now: Instant) -> LogTime {
-        self.base + now.since(self.started)
+        self.started.map_or(self.base, |started| self.base + now.since(started))
     }
 }
 

@@ -21,7 +21,8 @@
 //! `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
 //! read alone. `lag.rs` says whether this server is current. `offload.rs` runs heavy entries on another thread, and
 //! `lookahead.rs` serves renewals meanwhile. `piggyback.rs` saves the messages that only announce a commit, and
-//! `spare.rs` those to followers that the majority does not need.
+//! `spare.rs` those to followers that the majority does not need. `read_only.rs` refuses the writes of a server that shows
+//! a backup.
 
 mod admission;
 mod backlog;
@@ -56,6 +57,7 @@ mod piggyback;
 mod pressure;
 mod profiles;
 mod propose;
+mod read_only;
 mod reads;
 pub mod recovery;
 mod relocation;
@@ -87,7 +89,7 @@ use crate::budget::ClientHost;
 use crate::error::{Error, Result};
 use crate::opaque::Opaque;
 use crate::state::folder::AuthorStamp;
-use crate::state::{ClusterChange, Command, CommandEntry, CommandResponse, WriteOrigin};
+use crate::state::{ClusterChange, Command, CommandEntry, CommandResponse, State, WriteOrigin};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
 use crate::{codec, limits};
@@ -147,6 +149,8 @@ pub struct RaftOptions {
     pub discovery: ServerDiscovery,
     /// If the data directory is a copy: the file that shows it.
     pub copied: Option<PathBuf>,
+    /// The state that a new server shows without changing it: see [`State::into_read_only`].
+    pub read_only: Option<Box<State>>,
 }
 
 /// A server of a cluster. Cloning it returns another handle.
@@ -169,6 +173,7 @@ struct RaftInner {
     joining: JoiningServer,
     multiplier: u32,
     read_replica: bool,
+    is_read_only: bool,
     /// The request ids for small writes (0) and for large ones (1). A large write can wait for seconds, and would hold
     /// up the ids of all after it.
     numbers: [RequestIdAllocator; 2],
@@ -220,13 +225,17 @@ impl Raft {
 
     async fn launch(
         world: &World,
-        options: RaftOptions,
+        mut options: RaftOptions,
         wal: Wal,
         store: Arc<dyn CheckpointStore>,
         observers: Vec<Arc<dyn StateViewObserver>>,
     ) -> Result<Raft> {
         // Load the checkpoint. Refuse a copied data directory, and a log that does not continue the checkpoint.
         let checkpointer = Arc::new(Checkpointer::open(world, store, wal.clone()).await?);
+        let is_read_only = options.read_only.is_some();
+        if let Some(state) = options.read_only.take() {
+            checkpointer.begin_with(*state);
+        }
         let stored = StateView::clone(&checkpointer.stored());
         let id = options.cluster.identity().node;
         if let Some(mark) = &options.copied {
@@ -284,6 +293,7 @@ impl Raft {
             changes.clone(),
             published.clone(),
             activity.clone(),
+            is_read_only,
         );
         let admitted_bytes = limits::admitted_bytes(wal.segment_bytes());
         let inner = RaftInner {
@@ -301,6 +311,7 @@ impl Raft {
             joining: JoiningServer::new(id, options.member, options.discovery),
             multiplier: options.multiplier,
             read_replica: options.read_replica,
+            is_read_only,
             numbers: Default::default(),
             reads,
             leadership,
@@ -556,6 +567,7 @@ impl RaftInner {
 
     /// Stamps and encodes an entry, once for the log and every follower.
     fn encode_entry(&self, clock: LogClock, origin: WriteOrigin, command: Command) -> Result<Proposal> {
+        self.check_read_only(&command)?;
         let WriteOrigin { request, permissions_index, caller } = origin;
         // Add the leader's wall time if the command can make a version of a key without naming one.
         let command = match self.published.view().state.needs_time(&command) {

@@ -93,6 +93,7 @@ impl Machine {
             read_replica: false,
             discovery,
             copied: None,
+            read_only: None,
         };
         Raft::start(&self.world, options, wal, self.store.clone(), vec![self.seen.clone()]).await
     }

@@ -14,9 +14,9 @@ use crate::gossip::GossipMembers;
 use crate::identity::LocalNodeInfo;
 use crate::leader::{self, DatacenterMembers, LeaderDuties, StateUpdates};
 use crate::raft::{Checkpoints, ClusterIdStore, Raft, RaftNodeInfo, RaftOptions, ServerDiscovery, StateViewObserver};
-use crate::state::AutopilotConfig;
 use crate::state::acl::AclChange;
 use crate::state::history::HistoryLimits;
+use crate::state::{AutopilotConfig, State};
 use crate::storage::{CheckpointStore, Wal, original};
 use crate::store::{Store, StoreSettings, WatchIndex};
 use crate::world::World;
@@ -80,7 +80,7 @@ impl BoundServer {
         config: &Config,
         identity: &LocalNodeInfo,
         nodes: Option<DatacenterMembers>,
-        (dir, wal, copied): (&Path, Wal, Option<PathBuf>),
+        (dir, wal, copied, read_only): (&Path, Wal, Option<PathBuf>, Option<Box<State>>),
         (open_checkpoint, mut observers): (OpenCheckpoint, Vec<Arc<dyn StateViewObserver>>),
     ) -> Result<RunningServer> {
         let checkpoint: Arc<dyn CheckpointStore> = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
@@ -96,6 +96,7 @@ impl BoundServer {
             read_replica: config.read_replica,
             discovery: discovery(config, nodes.as_ref().map(|nodes| nodes.members.clone())),
             copied: copied.clone(),
+            read_only,
         };
         observers.extend([watch.clone() as Arc<dyn StateViewObserver>, updates.clone()]);
         let raft = Raft::start(world, options, wal, checkpoint.clone(), observers).await?;

@@ -427,6 +427,21 @@ impl AclTables {
         self.roles.insert(key, row);
     }
 
+    /// Makes the tokens of an [`AclChange::Initialize`] the only ones that a secret finds. All others can still be listed.
+    pub(super) fn accept_only(&mut self, initial_acl: AclChange, revision: u64) {
+        self.by_secret = OrdMap::default();
+        let AclChange::Initialize { policies, tokens } = initial_acl else { return };
+        let (create_index, modify_index) = (revision, revision);
+        for (id, policy) in policies {
+            self.load_policy(key_of(id), PolicyRow { policy, create_index, modify_index });
+        }
+        for (accessor, token) in tokens {
+            // The anonymous token exists already, and must lose its templated policies too.
+            self.drop_token(accessor);
+            self.load_token(key_of(accessor), TokenRow { token, until: None, create_index, modify_index });
+        }
+    }
+
     fn remove_token(&mut self, accessor: Uuid) -> bool {
         let Some(old) = self.tokens.remove(accessor.as_bytes()) else { return false };
         self.links.remove(TokenRow::TABLE, accessor, old.token.grants.links());

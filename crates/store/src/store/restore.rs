@@ -92,6 +92,8 @@ impl Store {
     /// # Errors
     /// As [`Store::read`].
     pub async fn backup(&self, options: &ReadOptions) -> Result<ReadResponse<BackupSource>> {
+        // The copy would have the token of this server, and lack the passwords of the original.
+        self.inner.raft.refuse_if_read_only()?;
         // An empty backup would look like the newest one.
         self.require_data().await?;
         let fresh = self.fresh_view(options).await?;

@@ -11,6 +11,8 @@ mod clock;
 mod disk;
 mod entropy;
 mod fault_point;
+#[doc(hidden)]
+pub mod isolated;
 mod machine;
 mod memory;
 mod net;

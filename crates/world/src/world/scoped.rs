@@ -25,7 +25,15 @@ impl World {
     }
 
     fn scoped(&self, memory_limit: Option<MemoryLimit>, problems: Option<Problems>) -> World {
-        World { spawn: Arc::new(ScopedOverrides { inner: self.spawn.clone(), memory_limit, problems }), ..self.clone() }
+        let overrides = ScopedOverrides { inner: self.spawn.clone(), memory_limit, problems, hides_host: false };
+        World { spawn: Arc::new(overrides), ..self.clone() }
+    }
+
+    /// The same world without programs and environment variables, also in its pools.
+    pub(super) fn without_host(&self) -> World {
+        let overrides =
+            ScopedOverrides { inner: self.spawn.clone(), memory_limit: None, problems: None, hides_host: true };
+        World { spawn: Arc::new(overrides), ..self.clone() }
     }
 }
 
@@ -46,6 +54,7 @@ struct ScopedOverrides {
     inner: Arc<dyn Spawn>,
     memory_limit: Option<MemoryLimit>,
     problems: Option<Problems>,
+    hides_host: bool,
 }
 
 #[async_trait]
@@ -95,7 +104,7 @@ impl Spawn for ScopedOverrides {
     }
 
     async fn program(&self, words: &[String], given: &Given) -> io::Result<Box<dyn Program>> {
-        self.inner.program(words, given).await
+        if self.hides_host { Err(super::isolated::refusal()) } else { self.inner.program(words, given).await }
     }
 
     async fn machine(&self, dir: &Path) -> io::Result<Machine> {
@@ -107,6 +116,6 @@ impl Spawn for ScopedOverrides {
     }
 
     fn variable(&self, name: &str) -> Option<String> {
-        self.inner.variable(name)
+        if self.hides_host { None } else { self.inner.variable(name) }
     }
 }

@@ -59,6 +59,7 @@ async fn start_on(
         checkpoints: Checkpoints::default(),
         discovery: ServerDiscovery { addresses, ..ServerDiscovery::default() },
         copied: None,
+        read_only: None,
     };
     let wal = Wal::open(&world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
     let raft = Raft::start(&world, options, wal, Arc::new(MemoryCheckpoint::new()), Vec::new()).await.unwrap();

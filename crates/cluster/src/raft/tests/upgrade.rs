@@ -59,6 +59,7 @@ async fn start(world: &World, number: u128, is_old: bool, discovery: ServerDisco
         checkpoints,
         discovery,
         copied: None,
+        read_only: None,
     };
     let wal = Wal::open(world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
     let raft = Raft::start(world, options, wal, Arc::new(MemoryCheckpoint::new()), Vec::new()).await?;

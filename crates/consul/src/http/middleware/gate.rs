@@ -30,6 +30,7 @@ use crate::http::routes::{Handler, NodeHandler, ResponseFuture, ServerHandler};
 use crate::http::server::body::BodyLimit;
 use crate::http::server::reply::{HttpError, Response};
 use crate::http::transit::RequestInTransit;
+use crate::http::v1::diff;
 use crate::http::v1::near::FORWARDED_FOR;
 use crate::http::{ENDLESS, HttpCall, HttpContext, RoutedRequest, ServerCall, extract, may_wait, on_its_own};
 use crate::limits;
@@ -101,6 +102,7 @@ pub(in crate::http) fn admit(
         }
         (_, DataBackend::Client(carrier)) => return Ok(Admitted::Remote(carrier, incoming)),
     };
+    check_read_only(context, &incoming)?;
     let fence = fence::of(incoming.route, &incoming.query)?;
     if fence.is_some() {
         fence::unmark(&mut incoming.head.headers);
@@ -121,6 +123,19 @@ pub(in crate::http) fn admit(
     let caller = if route.has_etcd_keys() { caller.with_users(None) } else { caller };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
     Ok(Admitted::Local(Box::new(HttpCall::new(context.clone(), incoming, caller)), handler))
+}
+
+/// A server that shows a backup also refuses the writes that need no log, such as those to its agent.
+fn check_read_only(context: &HttpContext, incoming: &RoutedRequest) -> Result<(), Error> {
+    // These change nothing, whatever their method says. The log refuses a transaction that writes.
+    const READS: [&str; 4] =
+        ["/v1/txn", diff::PATH, "/v1/agent/connect/authorize", "/v1/acl/templated-policy/preview/{*name}"];
+    match context.backend.store() {
+        Some(store) if incoming.route.method != Method::GET && !READS.contains(&incoming.route.path) => {
+            store.raft().refuse_if_read_only()
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Whether this server has heard from the leader within `max_stale`. Otherwise its state may lack a new token, so it

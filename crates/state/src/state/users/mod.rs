@@ -120,6 +120,13 @@ impl EtcdAuthTables {
         self.members.group(role.into()).map(name_of)
     }
 
+    /// Lets no user log in, and ends all logins.
+    pub(super) fn remove_passwords(&mut self) {
+        for (name, user) in self.users.clone().prefix(b"", None) {
+            self.users.insert(name.clone(), EtcdUser { password: None, ..EtcdUser::clone(user) });
+        }
+    }
+
     fn load_user(&mut self, name: Key, user: EtcdUser) {
         self.remove_user(&name);
         self.names.insert(user.id, name.clone());

@@ -10,13 +10,13 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{ZooKeeperOutcome, ZooKeeperTree, path};
+use super::{ZnodeTreeHeader, ZooKeeperOutcome, ZooKeeperTree, path};
 use crate::codec::stored;
 use crate::limits::{MAX_NAME, MAX_ZOOKEEPER_TIMEOUT};
 use crate::state::index::OrdMap;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Table, TableRow, id};
-use crate::state::{CommandExecution, Key, SessionQuota, WatchSubject};
+use crate::state::{CommandExecution, Key, LogTime, SessionQuota, WatchSubject};
 
 /// The hash of no known password.
 const NO_PASSWORD: [u8; 32] = [0xff; 32];
@@ -159,6 +159,16 @@ impl ZooKeeperTree {
         let condemned = ZooKeeperSessionRow { password: NO_PASSWORD, ..ZooKeeperSessionRow::clone(session) };
         self.sessions.load(condemned);
         ZooKeeperOutcome::Done { zxid: self.zxid(), has_more: false }
+    }
+
+    /// Lets new sessions open at once. The present ones keep their nodes, but cannot be resumed, and count against no
+    /// client's quota.
+    pub(in crate::state) fn admit_only_new_sessions(&mut self) {
+        for session in Vec::from_iter(self.sessions().map(|session| ZooKeeperSessionRow::clone(session))) {
+            self.sessions.remove(&session);
+            self.sessions.load(ZooKeeperSessionRow { password: NO_PASSWORD, client: String::new(), ..session });
+        }
+        self.set_head(ZnodeTreeHeader { closed_until: LogTime(0), ..self.head() });
     }
 
     fn connect(&mut self, session: ZooKeeperSessionRow, step: &mut CommandExecution<'_>) -> ZooKeeperOutcome {

@@ -74,6 +74,7 @@ async fn start(world: &World) -> (Raft, LeaderDuties, Server) {
         read_replica: false,
         discovery: Default::default(),
         copied: None,
+        read_only: None,
     };
     let wal = Wal::open(world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
     let (waits, updates) = (Arc::new(WatchIndex::remembering(limits::WATCH_RECENT)), StateUpdates::new(world));

@@ -85,6 +85,12 @@ impl ZooKeeperSession {
     /// Executes requests in one entry, and returns a result for each.
     pub async fn write(&mut self, mut requests: Vec<ZnodeWriteRequest>) -> Result<Vec<ZnodeWriteResult>> {
         resolve_access_lists(&mut requests, &self.client.credentials);
+        // The log would refuse them too, but that ends the connection without a reason.
+        if self.store.store().raft().is_read_only() {
+            for op in ops(&mut requests).filter(|op| !matches!(op, ZnodeOp::Check { .. })) {
+                *op = ZnodeOp::Refused(ZooKeeperErrorCode::NotReadOnly);
+            }
+        }
         let written = self.execute(&requests).await?;
         self.report_denial(requests.iter().zip(&written).find_map(|(request, written)| {
             match (request, &written.result) {
