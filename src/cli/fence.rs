@@ -23,6 +23,7 @@ const FENCED: &[&str] = &[
     "kv promote",
     "kv push",
     "kv put",
+    "kv restore",
     "kv rollback",
     "kv rule delete",
     "kv rule set",

@@ -2,8 +2,11 @@
 
 use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
+use uuid::Uuid;
 
 use super::http::{Http, Request};
+use super::kv::ReadOptions;
+use super::path::Path;
 use crate::error::{Error, Result};
 
 impl Http {
@@ -14,6 +17,14 @@ impl Http {
     pub async fn leader(&self) -> Result<Option<String>> {
         let leader: String = self.get_json("/v1/status/leader").await?;
         Ok(Some(leader).filter(|leader| !leader.is_empty()))
+    }
+
+    /// The id of the cluster, which its backups also have.
+    ///
+    /// # Errors
+    /// As [`Http::leader`]. The status is 404 at Consul, and at an agent of 0.5.0.
+    pub async fn cluster_id(&self, options: &ReadOptions) -> Result<Uuid> {
+        Ok(self.read(Path::new("/v1/status/cluster-id".into()), options).await?.data)
     }
 
     /// The addresses of the voting servers.

@@ -16,6 +16,8 @@ mod log;
 mod promote;
 mod push;
 mod put;
+mod removals;
+mod restore;
 mod review;
 mod rollout;
 mod rule;
@@ -67,6 +69,8 @@ pub enum KvSubcommand {
     Push(push::KvPushArgs),
     /// Writes a key, or acquires or releases a lock
     Put(put::KvPutArgs),
+    /// Restores the keys under a prefix from a backup, as one revision
+    Restore(restore::KvRestoreArgs),
     /// Rolls a folder back to an earlier revision
     Rollback(push::KvRollbackArgs),
     /// Manages folder rules, which keep versions, validate values, mask secrets or require reviews
@@ -94,6 +98,7 @@ pub async fn run(cx: &mut CliContext, kv: KvSubcommand) -> anyhow::Result<ExitCo
         KvSubcommand::Promote(promote) => promote::run(cx, promote).await,
         KvSubcommand::Push(push) => push::push(cx, push).await,
         KvSubcommand::Put(put) => put::run(cx, put).await,
+        KvSubcommand::Restore(restore) => Box::pin(restore::run(cx, restore)).await,
         KvSubcommand::Rollback(rollback) => push::rollback(cx, rollback).await,
         KvSubcommand::Rule(rules) => rule::run(cx, rules).await,
         KvSubcommand::SimulateHosts(simulate) => sync::simulate::run(cx, simulate).await,

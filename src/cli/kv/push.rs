@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::all_keys::{AllKeysFlag, check_whole};
 use super::changes::{DiffDetailFlags, FolderDiff, FolderValues, SecretKeyRules, is_marker, values};
 use super::locks::{FolderWithLocks, SkippedLockKeys};
+use super::removals::RemovedValues;
 use super::rollout::{RolloutFlags, RolloutTarget, RolloutWaitResult};
 use super::sync::collides;
 use super::{directory, folder, printable};
@@ -185,15 +186,13 @@ pub async fn rollback(cx: &mut CliContext, mut rollback: KvRollbackArgs) -> anyh
     }
     // A key that would come back stays deleted if it has expired since.
     if rollback.only.is_empty() && new.keys().any(|name| !old.contains_key(name)) {
-        for key in expired_since(&client, &prefix, to, &rollback.http).await? {
-            let name = key.strip_prefix(&prefix).unwrap_or(&key);
-            if !old.contains_key(name) && new.remove(name).is_some() {
-                writeln!(
-                    cx.err,
-                    "Skipped {}, because it has expired. To keep it for good, use -only.",
-                    printable(&key)
-                )?;
-            }
+        let removed = RemovedValues::read(&client, &prefix, to, &rollback.http).await?;
+        let expired = new.extract_if(.., |name, _| {
+            !old.contains_key(name) && removed.has_expired_after(&format!("{prefix}{name}"), to)
+        });
+        for (name, _) in expired {
+            let key = printable(&format!("{prefix}{name}"));
+            writeln!(cx.err, "Skipped {key}, because it has expired. To keep it for good, use -only.")?;
         }
     }
     let mut skipped = SkippedLockKeys::default();
@@ -201,36 +200,6 @@ pub async fn rollback(cx: &mut CliContext, mut rollback: KvRollbackArgs) -> anyh
     rollback.submit.message.get_or_insert_with(|| format!("Roll back to revision {to}"));
     let changes = FolderDiff::between(&prefix, &old, &new);
     rollback.submit.run(cx, &client, &rollback.http, &prefix, &now.files, (&new, changes, skipped)).await
-}
-
-/// The keys that have expired since a revision: their first change after it was that the servers deleted them. A
-/// rollback would bring them back without an expiry.
-async fn expired_since(
-    client: &Http,
-    prefix: &str,
-    revision: u64,
-    http: &HttpFlags,
-) -> anyhow::Result<BTreeSet<String>> {
-    const PAGE: u64 = 100;
-    let (mut expired, mut before) = (BTreeSet::new(), None);
-    loop {
-        let page = client.folder_log(prefix, PAGE, before, &http.read_options()).await?.data;
-        before = page.last().map(|entry| entry.revision).filter(|last| *last > revision);
-        for entry in page.into_iter().filter(|entry| entry.revision > revision) {
-            let is_by_servers = entry.author.is_empty() && entry.accessor.is_empty();
-            // The log begins with the newest change, so the oldest one decides.
-            for key in entry.keys {
-                if is_by_servers && key.deleted {
-                    expired.insert(key.key);
-                } else {
-                    expired.remove(&key.key);
-                }
-            }
-        }
-        if before.is_none() {
-            return Ok(expired);
-        }
-    }
 }
 
 /// Refuses a change that would put a file beside a directory of the same name. No host could apply the folder.

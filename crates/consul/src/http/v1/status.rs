@@ -1,9 +1,10 @@
-//! `/v1/status`: the leader and the voters, as this server sees them, and whether this agent is ready.
+//! `/v1/status`: the cluster, its leader and its voters, as this server sees them, and whether this agent is ready.
 
 use http::{HeaderMap, Method, StatusCode};
 use serde::de::IgnoredAny;
 
 use crate::api::json;
+use crate::error::Error;
 use crate::http::routes::{Handler, HttpRoute, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply::{self, HttpError};
 use crate::http::{HandlerResult, HttpCall, ServerCall};
@@ -39,6 +40,16 @@ pub static ROUTES: &[HttpRoute] = &[
         by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(ready(call))),
     },
+    HttpRoute {
+        method: Method::GET,
+        path: "/v1/status/cluster-id",
+        docs: "Shows the id of the cluster, which its backups also have.",
+        parameters: &[],
+        body: RequestBodyKind::Nothing,
+        needs: &[],
+        by: ServedBy::Server,
+        handler: Handler::Server(|call, _| boxed(cluster_id(call))),
+    },
 ];
 
 /// `GET /v1/status/leader`
@@ -54,6 +65,13 @@ pub async fn leader(call: ServerCall) -> HandlerResult {
 pub async fn peers(call: ServerCall) -> HandlerResult {
     let style = call.style();
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&call.store.unchecked().peers(), style)))
+}
+
+/// `GET /v1/status/cluster-id`
+async fn cluster_id(call: ServerCall) -> HandlerResult {
+    let id = call.store.unchecked().cluster_id();
+    let id = id.ok_or_else(|| Error::Retry("this server belongs to no cluster yet".into()))?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&id, call.style())))
 }
 
 /// `GET /v1/status/ready`

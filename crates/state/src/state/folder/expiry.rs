@@ -55,7 +55,7 @@ impl KeyChangeTracking {
 }
 
 impl State {
-    pub(in crate::state) fn has_expiry(&self, key: &Key) -> bool {
+    pub fn has_expiry(&self, key: &Key) -> bool {
         self.kv.tracking.expiries.rows.get(key.as_bytes()).is_some()
     }
 
