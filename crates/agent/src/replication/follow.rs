@@ -17,6 +17,7 @@ use crate::limits::MIB;
 use crate::rpc::table::StreamType;
 use crate::state::State;
 use crate::state::folder::ReplicatedKeyProtection;
+use crate::state::refusal::Refusal;
 use crate::state::replica::{
     ReplicaChange, ReplicaCursor, ReplicaPosition, ReplicaUpdate, ReplicatedDataset, StagedReplicaBatch,
 };
@@ -39,6 +40,33 @@ struct FollowProgress {
     fetched: u64,
     /// The quota that this batch exceeds.
     exceeded: Option<u64>,
+    /// Whether the quota of a prefix has refused a batch.
+    fills_prefix: bool,
+}
+
+impl FollowProgress {
+    fn is_above_quota(&self) -> bool {
+        self.exceeded.is_some() || self.fills_prefix
+    }
+
+    /// Ends the attempt unless a batch was applied. The error names no prefix, because keys need their own permissions.
+    fn require_applied(&mut self, outcome: BatchOutcome) -> Result<()> {
+        if outcome == BatchOutcome::Applied {
+            return Ok(());
+        }
+        self.fills_prefix = true;
+        Err(Error::Operator(
+            "the copy exceeds the quota of a prefix in this datacenter: see quorate quota list, and raise that quota, \
+             or delete keys at the source"
+                .into(),
+        ))
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BatchOutcome {
+    Applied,
+    AbovePrefixQuota,
 }
 
 /// What a subscription needs to know about the copy in this datacenter.
@@ -68,7 +96,7 @@ impl FollowBackoff {
         if attempt.advanced {
             self.0.reset();
         }
-        if attempt.exceeded.is_none() && attempt.fetched <= limits::REPLICA_PART as u64 {
+        if !attempt.is_above_quota() && attempt.fetched <= limits::REPLICA_PART as u64 {
             // The attempt was cheap: it has lost at most one part, and has not exceeded the quota.
             return limits::REPLICA_RETRY;
         }
@@ -99,11 +127,11 @@ impl DatasetReplica {
         loop {
             let mut attempt = FollowProgress::default();
             let Err(error) = self.follow_stream(&mut attempt, resumes).await;
-            resumes = attempt.exceeded.is_none() && (resumes || attempt.advanced);
+            resumes = !attempt.is_above_quota() && (resumes || attempt.advanced);
             probe!(attempt.advanced, "the stream of a replica breaks after it has advanced");
             probe!(attempt.fetched > 0, "the stream of a replica breaks within a batch");
             self.monitor.fail(self, &error);
-            self.monitor.set_obstacle(attempt.exceeded.map(|_| error.to_string()));
+            self.monitor.set_obstacle(attempt.is_above_quota().then(|| error.to_string()));
             let end = store.world().clock.now() + backoff.pause_after(&attempt);
             // After a batch above the quota, a change of the quota ends the pause early.
             while store.world().clock.now() < end
@@ -144,7 +172,7 @@ impl DatasetReplica {
             let message = tokio::select! {
                 biased;
                 Some(applied) = proposed.next() => {
-                    applied?;
+                    attempt.require_applied(applied?)?;
                     self.record_progress(attempt);
                     continue;
                 }
@@ -185,15 +213,15 @@ impl DatasetReplica {
             let is_large = attempt.fetched > self.part_size as u64;
             if complete || is_large {
                 while let Some(applied) = proposed.next().await {
-                    applied?;
+                    attempt.require_applied(applied?)?;
                 }
                 debug_assert!(proposed.is_empty(), "D3: a large batch overtakes earlier ones");
                 if complete {
                     let differences = self.differences(updates).await?;
-                    self.apply(cursor, position, differences).await?;
+                    attempt.require_applied(self.apply(cursor, position, differences).await?)?;
                     self.store_lineage(&offer).await?;
                 } else {
-                    self.apply(cursor, position, updates).await?;
+                    attempt.require_applied(self.apply(cursor, position, updates).await?)?;
                 }
                 self.record_progress(attempt);
             } else {
@@ -248,7 +276,12 @@ impl DatasetReplica {
 
     /// Writes a batch to the log, which moves the copy from the cursor `after` to `position`. All parts but the last
     /// are only staged, and the last one applies them together, so that readers never see half a batch.
-    async fn apply(&self, after: ReplicaCursor, position: ReplicaPosition, updates: Vec<ReplicaUpdate>) -> Result<()> {
+    async fn apply(
+        &self,
+        after: ReplicaCursor,
+        position: ReplicaPosition,
+        updates: Vec<ReplicaUpdate>,
+    ) -> Result<BatchOutcome> {
         let mut staged = None;
         for (updates, last) in parts(updates.into_iter(), self.part_size) {
             let change = if last {
@@ -260,10 +293,13 @@ impl DatasetReplica {
                 staged = Some(StagedReplicaBatch { parts: before.parts + 1, ..before });
                 ReplicaChange::Stage { staged: before, updates }
             };
-            self.node.change(&self.dataset, change).await?.then_some(()).ok_or_else(outdated)?;
+            match self.node.try_change(&self.dataset, change).await? {
+                Err(Refusal::PrefixQuotaExceeded { .. }) => return Ok(BatchOutcome::AbovePrefixQuota),
+                result => result?.then_some(()).ok_or_else(outdated)?,
+            }
             self.node.store.world().fault_point(FaultPoint::ReplicaResult).await?;
         }
-        Ok(())
+        Ok(BatchOutcome::Applied)
     }
 }
 
@@ -279,7 +315,7 @@ mod tests {
     fn only_attempts_that_fetch_in_vain_make_the_pause_longer() {
         let mut backoff = FollowBackoff::new();
         let mut pause = |advanced, fetched, exceeded| {
-            backoff.pause_after(&FollowProgress { advanced, fetched, exceeded }).as_secs_f64()
+            backoff.pause_after(&FollowProgress { advanced, fetched, exceeded, fills_prefix: false }).as_secs_f64()
         };
         let refused = [(); 11].map(|()| pause(false, 2_000, Some(1_000)));
         assert_eq!(refused, [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 300.0, 300.0]);

@@ -23,6 +23,7 @@ use crate::error::{Error, Result};
 use crate::forward::{Forwarder, RetryPolicy};
 use crate::limits;
 use crate::secret::Secret;
+use crate::state::refusal::Refusal;
 use crate::state::replica::{self, ReplicaChange, ReplicaPosition, ReplicaRow, ReplicatedDataset};
 use crate::state::{AclMode, Command, CommandReply};
 use crate::store::Store;
@@ -173,14 +174,16 @@ impl ReplicationContext {
     }
 
     async fn change(&self, dataset: &ReplicatedDataset, change: ReplicaChange) -> Result<bool> {
-        match self
-            .store
-            .submit(None, Command::Replica { dataset: dataset.clone(), change: change.into() })
-            .await?
-            .reply?
-        {
-            CommandReply::Done(done) => Ok(done),
-            other => Err(Error::Bug(format!("a replica was answered {other:?}"))),
+        Ok(self.try_change(dataset, change).await??)
+    }
+
+    /// The same, for a caller that decides by the refusal.
+    async fn try_change(&self, dataset: &ReplicatedDataset, change: ReplicaChange) -> Result<Result<bool, Refusal>> {
+        let command = Command::Replica { dataset: dataset.clone(), change: change.into() };
+        match self.store.submit(None, command).await?.reply {
+            Ok(CommandReply::Done(done)) => Ok(Ok(done)),
+            Ok(other) => Err(Error::Bug(format!("a replica was answered {other:?}"))),
+            Err(refusal) => Ok(Err(refusal)),
         }
     }
 }
