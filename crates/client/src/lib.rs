@@ -119,6 +119,7 @@ pub mod operator;
 mod origin;
 pub mod path;
 pub mod queue;
+pub mod quota;
 mod retry;
 pub mod semaphore;
 pub mod services;

@@ -26,6 +26,7 @@ static FAMILIES: &[&[HttpRoute]] = &[
     v1::diff::ROUTES,
     v1::lock::ROUTES,
     v1::job::ROUTES,
+    v1::quota::ROUTES,
     v1::stream::ROUTES,
     v1::session::ROUTES,
     v1::txn::ROUTES,

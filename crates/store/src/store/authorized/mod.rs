@@ -20,6 +20,7 @@ mod stream;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
+mod usage;
 mod users;
 mod validate;
 mod write;
@@ -43,6 +44,7 @@ pub use campaign::{CampaignOutcome, CampaignRequest};
 pub use denials::DenialReporter;
 pub use group::CallerGroup;
 pub use stream::AuthorizedStream;
+pub use usage::{ChildUsage, PrefixViewer};
 pub use validate::WriteOptions;
 pub use write::AuthorizedWriter;
 pub(super) use write::attempts_exhausted;
