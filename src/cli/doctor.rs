@@ -11,6 +11,7 @@ use hyper::{Method, StatusCode};
 
 use super::context::CliContext;
 use super::http_flags::HttpFlags;
+use super::quota::names::add_prefixes;
 use crate::client::http::{Http, Request};
 use crate::world::{ProblemKind, Severity};
 use quorate_api::api::duration::GoDuration;
@@ -44,8 +45,10 @@ pub struct DoctorArgs {
 }
 
 pub async fn run(cx: &mut CliContext, doctor: DoctorArgs) -> anyhow::Result<ExitCode> {
-    let mut diagnosis = fetch(&doctor.http.agent_client(cx).await?, doctor.local).await?;
+    let client = doctor.http.agent_client(cx).await?;
+    let mut diagnosis = fetch(&client, doctor.local).await?;
     diagnosis.problems.retain(|problem| !doctor.ignore.contains(&problem.kind));
+    Box::pin(add_prefixes(&client, &mut diagnosis.problems)).await;
     diagnosis.problems.sort_by_cached_key(|problem| {
         (problem.transient, problem.severity != Severity::Error.name(), problem.kind.clone())
     });

@@ -9,7 +9,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Daily commands", "status doctor members kv services catalog context login logout"),
     ("Commands for scripts", "lock session txn watch"),
     ("Commands for one host", "agent validate reload maint monitor info debug join leave"),
-    ("Commands for the cluster", "snapshot join-token operator force-leave exec event rtt bench"),
+    ("Commands for the cluster", "snapshot usage quota join-token operator force-leave exec event rtt bench"),
     ("Commands for security", "acl rotate keyring keygen tls"),
     ("Commands for the service mesh", "connect intention config"),
     ("Commands for migration", "etcd zookeeper"),

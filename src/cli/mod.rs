@@ -46,6 +46,7 @@ mod migration;
 mod monitor;
 mod operator;
 mod output;
+mod quota;
 mod reload;
 mod rtt;
 mod services;
@@ -159,6 +160,9 @@ enum CliCommand {
     /// Manages the servers of the cluster
     #[command(subcommand)]
     Operator(operator::OperatorCommand),
+    /// Limits how much a prefix of keys may store
+    #[command(subcommand)]
+    Quota(Box<quota::QuotaSubcommand>),
     /// Reloads an agent's configuration
     Reload(reload::ReloadArgs),
     /// Replaces the administrator's token, the gossip key or the CA while the cluster runs
@@ -182,6 +186,8 @@ enum CliCommand {
     Tls(tls::TlsCommand),
     /// Executes several operations as one atomic transaction
     Txn(txn::TxnArgs),
+    /// Shows which prefixes store the most, and how much of its quota each one uses
+    Usage(quota::usage::UsageArgs),
     /// Checks configuration files
     Validate(validate::ValidateArgs),
     /// Prints the version
@@ -339,6 +345,7 @@ async fn dispatch(cx: &mut CliContext, command: CliCommand) -> anyhow::Result<Ex
         CliCommand::Members(members) => members::run(cx, members).await,
         CliCommand::Monitor(monitor) => monitor::run(cx, monitor).await,
         CliCommand::Operator(operator) => operator::run(cx, operator).await,
+        CliCommand::Quota(command) => Box::pin(quota::run(cx, *command)).await,
         CliCommand::Reload(reload) => reload::run(cx, reload).await,
         CliCommand::Rotate(command) => Box::pin(enrollment::rotate::run(cx, *command)).await,
         CliCommand::Rtt(rtt) => rtt::run(cx, rtt).await,
@@ -348,6 +355,7 @@ async fn dispatch(cx: &mut CliContext, command: CliCommand) -> anyhow::Result<Ex
         CliCommand::Status(status) => Box::pin(status::run(cx, status)).await,
         CliCommand::Tls(tls) => tls::run(cx, tls).await,
         CliCommand::Txn(txn) => txn::run(cx, txn).await,
+        CliCommand::Usage(usage) => quota::usage::run(cx, usage).await,
         CliCommand::Validate(validate) => validate::run(cx, validate).await,
         CliCommand::Version(version) => version::run(cx, &version),
         CliCommand::Watch(watch) => watch::run(cx, watch).await,

@@ -437,10 +437,13 @@ fn certificates(diagnosis: &Diagnosis, now: WallTime) -> StatusSection {
         .doubted(missing_details(diagnosis).as_deref())
 }
 
-/// Counts as `quorate doctor` does.
+/// Counts as `quorate doctor` does, but the quota of a prefix is only mentioned: it stops one team, and not the cluster.
 fn problems(diagnosis: &Diagnosis) -> StatusSection {
+    let lasting = diagnosis.problems.iter().filter(|problem| !problem.transient);
+    let (of_prefixes, of_cluster): (Vec<_>, Vec<_>) =
+        lasting.partition(|problem| problem.kind == ProblemKind::PrefixQuotaNear.name());
     let mut kinds = BTreeMap::<(bool, &str), Vec<&Problem>>::new();
-    for problem in diagnosis.problems.iter().filter(|problem| !problem.transient) {
+    for problem in of_cluster {
         let is_mild = problem.severity != Severity::Error.name();
         kinds.entry((is_mild, problem.kind.as_str())).or_default().push(problem);
     }
@@ -458,7 +461,8 @@ fn problems(diagnosis: &Diagnosis) -> StatusSection {
     let details = json!({ "Count": count, "Kinds": details });
     let level = if kinds.keys().any(|(is_mild, _)| !*is_mild) { HealthLevel::Error } else { HealthLevel::Warning };
     match count {
-        0 => StatusSection::new(HealthLevel::Ok, "none".into(), details),
+        0 if of_prefixes.is_empty() => StatusSection::new(HealthLevel::Ok, "none".into(), details),
+        0 => StatusSection::new(HealthLevel::Ok, "only quotas of prefixes; see quorate quota list".into(), details),
         _ => StatusSection::new(level, format!("{count} open; see quorate doctor"), details).with_lines(lines),
     }
 }

@@ -124,6 +124,15 @@ fn a_large_broken_cluster_fits_on_a_screen_with_the_worst_first() {
 }
 
 #[test]
+fn the_full_quota_of_a_prefix_leaves_the_cluster_well() {
+    let problem = json!({"Node": "h1", "Kind": "prefix_quota_near", "Severity": "warning", "Subject": "etcd"});
+    let diagnosis = read(json!({"Nodes": 1, "Problems": [problem], "Details": details()}));
+    let (level, text) = rendered(&StatusReadings { diagnosis, ..healthy() }, false);
+    assert_eq!(level, HealthLevel::Ok, "{text}");
+    assert!(text.ends_with("Problems      only quotas of prefixes; see quorate quota list\n"), "{text}");
+}
+
+#[test]
 fn without_a_leader_gossip_shows_the_lost_quorum() {
     let readings = StatusReadings {
         leader: read(json!("")),

@@ -20,15 +20,17 @@ pub(super) fn read(read: &SettingReader) -> Result<Option<u64>> {
     }
 }
 
-/// The last letter of a unit is optional, as in Kubernetes.
-fn parse_size(text: &str) -> Option<u64> {
+/// Reads a size such as `8GiB`. The last letter of a unit is optional, as in Kubernetes.
+pub fn parse_size(text: &str) -> Option<u64> {
     let unit = text.trim_start_matches(|c: char| c.is_ascii_digit());
     let number: u64 = text.strip_suffix(unit)?.parse().ok()?;
     number.checked_mul(match unit.strip_suffix('B').unwrap_or(unit).trim_start() {
         "" => 1,
+        "k" | "K" => 1_000,
         "M" => 1_000_000,
         "G" => 1_000_000_000,
         "T" => 1_000_000_000_000,
+        "Ki" => 1 << 10,
         "Mi" => 1 << 20,
         "Gi" => 1 << 30,
         "Ti" => 1 << 40,
@@ -42,8 +44,8 @@ mod tests {
 
     #[test]
     fn a_size_has_a_decimal_or_a_binary_unit() {
-        let sizes = ["8GiB", "512Mi", "2 GB", "1024"].map(parse_size);
-        assert_eq!(sizes, [8 << 30, 512 << 20, 2_000_000_000, 1024].map(Some));
+        let sizes = ["8GiB", "512Mi", "2 GB", "64KiB", "1024"].map(parse_size);
+        assert_eq!(sizes, [8 << 30, 512 << 20, 2_000_000_000, 64 << 10, 1024].map(Some));
         assert_eq!(["GiB", "1.5GiB", "-1", "8 apples", "99999999999TiB"].map(parse_size), [None; 5]);
     }
 }

@@ -65,6 +65,7 @@ pub use dns::{Dns, DnsCache, RecursorStrategy, Soa};
 pub use enrollment::{HostIdentity, JoinToken, Managed};
 pub use etcd::Etcd;
 pub use listeners::Sockets;
+pub use memory::parse_size;
 pub use mesh::Mesh;
 pub use resolved::{
     Addresses, Autopilot, CheckRules, Checkpoints, Config, HttpRules, Join, Limits, LogLevel, Performance, Ports,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::obstacles::{ImporterActivity, RuleGaps, delayed_locks, lost_secrets};
+use super::prefix_quotas::NearPrefixQuotas;
 use super::unsafe_settings::ExposedPort;
 use crate::budget::BudgetResource;
 use crate::connection_limiter::ConnectionLimiter;
@@ -104,6 +105,7 @@ impl ProblemMonitor {
         let mut rollouts = FailedRollouts::default();
         let mut importers = ImporterActivity::default();
         let mut rule_gaps = RuleGaps::default();
+        let mut prefix_quotas = NearPrefixQuotas::default();
         let mut measured_at = world.clock.now();
         loop {
             if self.hosts.as_ref().is_some_and(|hosts| hosts.roll().is_some()) {
@@ -133,6 +135,11 @@ impl ProblemMonitor {
                 world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
                 self.check_as_leader(store, &mut rule_gaps);
                 self.check_locks_and_imports(store, &mut importers);
+                let near = match is_leader(store) {
+                    true => prefix_quotas.of(world, store.read_local(State::clone).into()).await,
+                    false => Vec::new(),
+                };
+                world.problems().replace(ProblemKind::PrefixQuotaNear, near);
             }
             if let Some((port, store)) = self.etcd.as_ref().zip(self.context.backend.store()) {
                 let outcome = port.check(store.read_local(|state| state.users().is_enabled()));
@@ -279,7 +286,7 @@ impl ProblemMonitor {
                 store.read_local(State::stored_bytes),
                 quota,
                 "bytes",
-                "quorate operator cluster set -quota-bytes",
+                "quorate usage, and quorate operator cluster set -quota-bytes",
             );
         }
         if let Some((usage, limit)) = usage.zip(world.spawn.memory_limit()) {

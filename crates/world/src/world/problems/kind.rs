@@ -269,13 +269,21 @@ kinds! {
 
     /// At least 80 % of the resource is in use. What to do depends on the subject:
     ///
-    /// - `storage quota`: Delete data, or [raise the quota](docs/operate/sizing.md#storage-quota).
+    /// - `storage quota`: Delete data, or [raise the quota](docs/operate/sizing.md#storage-quota). `quorate doctor` adds
+    ///   the largest prefixes that its token may read, and `quorate usage` shows more of them.
     /// - `memory`, `streams`, `waits`, `watch_bytes`: Add [memory](docs/reference/servers.md#the-memory-plan), or
     ///   spread the clients over more nodes.
     /// - `ports.NAME`: Raise the limit of open files, or spread the clients.
     LimitNear, "limit_near", Warning, CONDITION,
         "a limit is nearly reached",
         "raise the limit, or lower the use";
+
+    /// Prefixes of this key space have used at least 80 % of [their quotas](docs/operate/sharing.md). At 100 %, only those
+    /// prefixes stop growing, so `quorate status` still counts the cluster as well. The server's message names no prefix,
+    /// because keys need their own permissions. `quorate doctor` adds the fullest ones that its token may read.
+    PrefixQuotaNear, "prefix_quota_near", Warning, CONDITION,
+        "a prefix is near its quota, or has reached it",
+        "see quorate quota list; delete keys of that prefix, or raise its quota with quorate quota set";
 
     /// A client has exceeded its [share of the node's resources](docs/reference/servers.md#a-clients-share)
     /// or its [request rate limit](docs/operate/access.md#limit-the-requests-of-a-client). The message names the last
