@@ -34,12 +34,13 @@ impl RuleLayers {
     }
 }
 
-/// Other nodes get the joined rules.
+/// Other nodes get the joined rules, except those about metrics: only servers use them, and a node of an older release
+/// could not decode them.
 impl Serialize for RuleLayers {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &*self.0 {
-            [only] => only.serialize(serializer),
-            _ => self.joined().serialize(serializer),
+            [only] if only.section(AclResource::Metric).is_none() => only.serialize(serializer),
+            _ => self.joined().without(AclResource::Metric).serialize(serializer),
         }
     }
 }

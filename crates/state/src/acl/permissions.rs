@@ -37,6 +37,9 @@ pub enum AclResource {
     EtcdKey,
     /// A node of ZooKeeper's protocol, by its path. Without a rule, the same holds.
     Znode,
+    /// The series of a service, lock, job or quota, by the name in their label. It reveals no value, and only a rule
+    /// gives it.
+    Metric,
 }
 
 impl AclResource {
@@ -71,6 +74,7 @@ impl AclResource {
             AclResource::Mesh => "mesh",
             AclResource::EtcdKey => "etcd_key",
             AclResource::Znode => "znode",
+            AclResource::Metric => "metric",
         }
     }
 
@@ -233,7 +237,13 @@ impl Permissions {
 
     /// Whether this access is allowed for at least one possible name with a prefix.
     pub fn allows_some(&self, resource: AclResource, beginning: impl AsRef<[u8]>, wanted: AccessLevel) -> bool {
-        self.0.rules.below(resource, beginning.as_ref(), self.otherwise(resource)).any(|access| access >= wanted)
+        let beginning = beginning.as_ref();
+        if let Some(ranges) = self.ranges(resource) {
+            // A permitted range covers either the prefix itself, or a longer key at which that range begins.
+            let mut keys = ranges.boundaries().filter(|key| key.starts_with(beginning)).chain([beginning.to_vec()]);
+            return keys.any(|key| self.allows(resource, key, wanted));
+        }
+        self.0.rules.below(resource, beginning, self.otherwise(resource)).any(|access| access >= wanted)
     }
 
     /// Checks the permission to read all config entries.
@@ -338,6 +348,8 @@ impl Permissions {
     fn otherwise(&self, resource: AclResource) -> AccessLevel {
         match resource {
             AclResource::Acl => AccessLevel::Deny,
+            // A default of `allow` must not reveal the names that the token's other rules deny.
+            AclResource::Metric => AccessLevel::Deny,
             // The built-in management policy has no rules for these resources, so whoever may write ACLs may write
             // them.
             AclResource::EtcdKey | AclResource::Znode if self.allows(AclResource::Acl, "", AccessLevel::Write) => {

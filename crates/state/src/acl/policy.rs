@@ -102,7 +102,8 @@ impl PolicyRuleKind {
     fn parse(word: &str) -> Result<PolicyRuleKind, String> {
         let word = word.to_ascii_lowercase();
         let (stem, prefix) = word.strip_suffix("_prefix").map_or((&*word, false), |stem| (stem, true));
-        let named = AclResource::ALL.into_iter().chain([AclResource::Mesh, AclResource::EtcdKey, AclResource::Znode]);
+        let later = [AclResource::Mesh, AclResource::EtcdKey, AclResource::Znode, AclResource::Metric];
+        let named = AclResource::ALL.into_iter().chain(later);
         let named = named.map(|resource| (resource.name(), resource.has_names(), Some(resource)));
         let mut known = named.chain(UNUSED.map(|(name, has_names)| (name, has_names, None)));
         match known.find(|(name, has_names, _)| *name == stem && (*has_names || !prefix)) {

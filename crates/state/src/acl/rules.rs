@@ -96,6 +96,11 @@ impl AclRules {
         self.0.get(&resource)
     }
 
+    pub(super) fn without(mut self, resource: AclResource) -> AclRules {
+        self.0.remove(&resource);
+        self
+    }
+
     /// The rules about [`AclResource::ALL`], and the others.
     pub(super) fn split_mesh(self) -> (AclRules, AclRules) {
         let (old, mesh) = self.0.into_iter().partition(|(resource, _)| AclResource::ALL.contains(resource));
@@ -142,8 +147,10 @@ impl AclRules {
     pub(crate) fn of_legacy_token(mut self) -> AclRules {
         self.0.retain(|resource, section| {
             section.beginnings = std::mem::take(&mut section.names);
-            let is_later =
-                matches!(resource, AclResource::Acl | AclResource::Mesh | AclResource::EtcdKey | AclResource::Znode);
+            let is_later = matches!(
+                resource,
+                AclResource::Acl | AclResource::Mesh | AclResource::EtcdKey | AclResource::Znode | AclResource::Metric
+            );
             !is_later && *section != ResourceRules::default()
         });
         self

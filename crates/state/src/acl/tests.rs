@@ -83,6 +83,18 @@ fn the_right_to_intentions_follows_the_rule_of_the_service() {
 }
 
 #[test]
+fn only_a_rule_gives_metrics_and_other_nodes_never_get_it() {
+    let agents = r#"agent_prefix "" { policy = "read" }"#;
+    let text = format!(r#"{agents} metric_prefix "shop/" {{ policy = "read" }}"#);
+    assert_eq!(AclRules::check_storable(&text), Ok(()));
+    let scraper = permissions(&text);
+    assert!(scraper.allows(AclResource::Metric, "shop/lock", AccessLevel::Read));
+    assert!(!scraper.allows(AclResource::Key, "shop/lock", AccessLevel::Read));
+    assert!(!scraper.with_default(AccessLevel::Write).allows(AclResource::Metric, "other", AccessLevel::Read));
+    assert_eq!(crate::codec::size(&scraper), crate::codec::size(&permissions(agents)));
+}
+
+#[test]
 fn rules_for_a_service_mesh_are_accepted() {
     let text = r#"mesh = "write" peering = "read" identity_prefix "" { policy = "read" intentions = "" }
                   service "web" { policy = "write" intentions = "deny" }"#;
