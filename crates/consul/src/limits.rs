@@ -29,8 +29,13 @@ pub const ACTIVITY_MOMENTS: usize = 1_440;
 
 /// User-facing: Jobs that the metrics name, with two series each. Overdue jobs come first.
 pub const MAX_JOBS_IN_METRICS: usize = 1_000;
-/// User-facing: Bytes of the key of a job that the metrics name. A job with a longer key only counts towards
-/// `quorate_jobs_overdue`.
+/// User-facing: Services that the metrics name, with four series each. Failing services come first.
+pub const MAX_SERVICES_IN_METRICS: usize = 1_000;
+/// User-facing: Locks that the metrics name, with two series each. Locks without a holder come first.
+pub const MAX_LOCKS_IN_METRICS: usize = 1_000;
+/// User-facing: Quotas that the metrics name, with two series each. The fullest come first.
+pub const MAX_QUOTAS_IN_METRICS: usize = 1_000;
+/// User-facing: Bytes of a key that the metrics name. A job or a lock with a longer key is only counted.
 pub const MAX_KEY_IN_METRICS: usize = 512;
 
 // --- Caches and views ------------------------------------------------------------------------------------------------
@@ -136,6 +141,12 @@ pub(crate) const INLINE_ROWS: usize = 100;
 pub(crate) const INLINE_STEPS: u64 = 100_000;
 /// How long work for a background thread waits behind other work of the same client before it is refused.
 pub(crate) const OFFLOAD_WAIT: Duration = Duration::from_secs(10);
+
+// --- Usage -----------------------------------------------------------------------------------------------------------
+
+/// User-facing: The default and the largest number of prefixes in a response of `GET /v1/usage`.
+pub(crate) const DEFAULT_USAGE_PREFIXES: usize = 20;
+pub(crate) const MAX_USAGE_PREFIXES: usize = 1_000;
 
 // --- The service mesh ------------------------------------------------------------------------------------------------
 

@@ -39,6 +39,11 @@ def record_job() -> None:
     put(f"job/{session}?fence={fence}", {"Began": time.time_ns() // 10**6, "PeriodMs": 60_000})
 
 
+def set_quota() -> None:
+    """The metrics of quotas are absent without one."""
+    send("PUT", f"http://{CLIENT}:8500/v1/quota?space=consul&prefix=team/&bytes=1000000", None, timeout=30)
+
+
 @contextmanager
 def running(program: os.PathLike[str]) -> Iterator[list[Agent]]:
     """Does not wait until the agents serve requests."""

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harness import Agent
 
-from .agents import CLIENT, ETCD_PORT, SERVERS, record_job, request
+from .agents import CLIENT, ETCD_PORT, SERVERS, record_job, request, set_quota
 from .markdown import codes, contents, table
 
 INTRODUCTION = """# Metrics
@@ -24,13 +24,13 @@ curl 'localhost:8500/v1/agent/metrics?format=prometheus'
 
 The column "on" says whether a server or a client agent exports the metric. "etcd port" means `/metrics` at a server's
 `ports.etcd`. A metric is absent while it has no value. For example, the backup metrics need `backup.dir`, and only the leader
-has the autopilot metrics."""
+has the metrics of autopilot, and those of [each service, lock and quota](../operate/monitoring.md#services-locks-and-quotas)."""
 
 # A metric belongs to the first section whose pattern matches the start of its name.
 SECTIONS = {
     "Raft": "quorate_(raft|autopilot|setting)",
-    "Storage and backups": "quorate_(log|checkpoint|stor|backup)",
-    "Keys, sessions and services": "quorate_(index|keys|sessions|leases|lock|job|catalog|agent_(?!tls))",
+    "Storage and backups": "quorate_(log|checkpoint|stor|prefix_quota|backup)",
+    "Keys, sessions and services": "quorate_(index|keys|sessions|leases|lock|job|service|series|catalog|agent_(?!tls))",
     "Requests": "quorate_(http|kv|txn|dns|blocking|relayed|rejected|budget)",
     "Gossip and forwarding": "quorate_(gossip|known|forwarded|view)",
     "Datacenters": "quorate_(wan|replication)",
@@ -76,6 +76,7 @@ def record(text: str, exporter: str, found: dict[str, Metric]) -> None:
 def scrape(found: dict[str, Metric]) -> None:
     """Sends a request before each scrape, because a latency has no value until then."""
     record_job()
+    set_quota()
     for host in [*SERVERS, CLIENT]:
         request(host, "/v1/agent/members")
         record(request(host, "/v1/agent/metrics?format=prometheus"), "client" if host == CLIENT else "server", found)

@@ -9,7 +9,7 @@ use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method};
 
 use super::autopilot::{all_healthy, tolerance};
-use super::job_metrics;
+use super::named_metrics;
 use crate::agent::local::LocalState;
 use crate::api::json;
 use crate::api::metrics::{self, Labels, Metrics};
@@ -54,16 +54,16 @@ pub async fn get(call: HttpCall) -> HandlerResult {
     let (registry, settings) = (&call.context.metrics, &call.context.config.telemetry);
     // Both formats have the registry's metrics, and then those that Consul has too, under Consul's names.
     let consul_metrics = collect_consul_metrics(&call.context).await;
-    let jobs = job_metrics::collect(&call).await?;
+    let named = named_metrics::collect(&call).await?;
     if call.query.text("format").as_deref() == Some("prometheus") || is_prometheus(&call.head.headers) {
         let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(metrics::PROMETHEUS))]);
-        let text = consul::extend_prometheus(registry.prometheus(), consul_metrics, settings) + &jobs.prometheus();
+        let text = consul::extend_prometheus(registry.prometheus(), consul_metrics, settings) + &named.prometheus();
         return Ok(reply::whole(&call.head.headers, headers, text.into()));
     }
     // `2006-01-02 15:04:05 +0000 UTC`, as Go prints a time.
     let now = log::timestamp(call.context.world.clock.wall()).replace('T', " ");
     let now = format!("{} +0000 UTC", now.split('.').next().unwrap_or_default());
-    let families = [registry.families(), jobs.families()].concat();
+    let families = [registry.families(), named.families()].concat();
     let mut body = serde_json::to_value(Metrics::new(now, &families)).unwrap_or_default();
     consul::extend_json(&mut body, &consul_metrics, settings);
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))

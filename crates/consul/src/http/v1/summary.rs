@@ -4,7 +4,7 @@
 //! response counts all rows and has a part of them. This takes time in proportion to the list, so another thread does
 //! it.
 
-mod health;
+pub(super) mod health;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -15,7 +15,7 @@ const SUMMARY_OUTPUT: usize = 1024;
 
 /// A status that tells a planned maintenance from a failure. It is the worst one, because it explains any other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum HealthCondition {
+pub(crate) enum HealthCondition {
     Checked(CheckStatus),
     Maintenance,
 }
@@ -65,17 +65,29 @@ pub(super) fn offers<'a>(
 ) -> BTreeMap<&'a str, ServiceRollup<'a>> {
     let mut visible = RowAuthorizer::new(authorizer);
     let mut offered: BTreeMap<&str, ServiceRollup<'_>> = BTreeMap::new();
-    // The instances of a node follow each other, so its checks are visited once.
-    let (mut node, mut of_node) = ("", HealthCondition::PASSING);
-    for row in catalog.all_services().filter(|row| visible.instance(row)).filter(wanted) {
-        if node != row.node_name {
-            (node, of_node) = (&row.node_name, condition_of(catalog, &row.node_name, ""));
-        }
+    for (row, condition) in
+        conditions(catalog, catalog.all_services().filter(|row| visible.instance(row)).filter(wanted))
+    {
         let offer = offered.entry(&row.service.name).or_default();
-        count(&mut offer.instances, of_node.max(condition_of(catalog, node, &row.service.id)));
+        count(&mut offer.instances, condition);
         offer.tags.extend(row.service.tags.iter().map(String::as_str));
     }
     offered
+}
+
+/// Each instance with the worst status of its own checks and those of its node.
+pub(crate) fn conditions<'a>(
+    catalog: &'a Catalog,
+    instances: impl Iterator<Item = &'a Arc<ServiceRow>>,
+) -> impl Iterator<Item = (&'a Arc<ServiceRow>, HealthCondition)> {
+    // The instances of a node follow each other, so its checks are visited once.
+    let (mut node, mut of_node) = ("", HealthCondition::PASSING);
+    instances.map(move |row| {
+        if node != row.node_name {
+            (node, of_node) = (&row.node_name, condition_of(catalog, &row.node_name, ""));
+        }
+        (row, of_node.max(condition_of(catalog, node, &row.service.id)))
+    })
 }
 
 /// The worst status of an instance's own checks, or of a node's if the id is empty.
@@ -93,7 +105,7 @@ pub(super) fn health(all: impl Iterator<Item = HealthCondition>) -> Health {
     health
 }
 
-fn count(health: &mut Health, condition: HealthCondition) {
+pub(crate) fn count(health: &mut Health, condition: HealthCondition) {
     health.maintenance += usize::from(condition == HealthCondition::Maintenance);
     *match condition.status() {
         CheckStatus::Passing => &mut health.passing,
