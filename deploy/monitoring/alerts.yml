@@ -133,3 +133,47 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ or $labels.key \"A job\" }} in {{ $labels.job }} has missed a run. See Locks in the web UI."
+
+      # An instance with a warning still gets traffic, and maintenance is no failure.
+      - alert: QuorateServiceDown
+        expr: sum by (job, service_name) (quorate_service_instances{status=~"passing|warning"}) == 0 and sum by (job, service_name) (quorate_service_instances{status="critical"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.service_name }} in {{ $labels.job }} has no healthy instance. See Services in the web UI."
+
+      - alert: QuorateLockWithoutHolder
+        expr: max by (job, key) (quorate_lock_holders) == 0 and max by (job, key) (quorate_lock_queue_length) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Sessions wait for {{ $labels.key }} in {{ $labels.job }}, but nobody holds it. See Locks in the web UI."
+
+      - alert: QuorateNearPrefixQuota
+        expr: max by (job, space, prefix) (quorate_prefix_quota_used_bytes / quorate_prefix_quota_limit_bytes) >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ or $labels.prefix \"The whole key space\" }} ({{ $labels.space }}) in {{ $labels.job }} has used 80 % of its quota. Delete data, or raise the quota."
+
+      # The three alerts above see only what the metrics name. These two notice the rest.
+      - alert: QuorateFailingSeriesLeftOut
+        expr: max by (job, kind) (quorate_series_left_out_failing) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A {{ $labels.kind }} in {{ $labels.job }} needs attention, but has no series. See the web UI. The metric quorate_series_left_out has the cause."
+
+      - alert: QuorateSeriesMissing
+        expr: max by (job) (quorate_raft_knows_leader) == 1 unless on (job) quorate_series_left_out
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus gets no series of the services, locks and quotas of {{ $labels.job }}. Scrape every server, and check the leader's load."
+
+      - alert: QuorateProblem
+        expr: max by (job, kind) (quorate_problems{severity="error"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} has the problem {{ $labels.kind }}. Run quorate doctor for its cause and cure."

@@ -297,3 +297,106 @@ tests:
             exp_annotations: { summary: "late/.lock in quorate has missed a run. See Locks in the web UI." }
           - exp_labels: { severity: warning, job: quorate-b }
             exp_annotations: { summary: "A job in quorate-b has missed a run. See Locks in the web UI." }
+
+  - name: a service is down, one only has a warning left, and one is in maintenance
+    interval: 1m
+    input_series:
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="down",status="passing"}', values: 0x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="down",status="warning"}', values: 0x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="down",status="critical"}', values: 1x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="down",status="maintenance"}', values: 1x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="weak",status="passing"}', values: 0x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="weak",status="warning"}', values: 1x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="weak",status="critical"}', values: 2x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="weak",status="maintenance"}', values: 0x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="planned",status="passing"}', values: 0x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="planned",status="warning"}', values: 0x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="planned",status="critical"}', values: 0x60 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="planned",status="maintenance"}', values: 2x60 }
+    alert_rule_test:
+      - { alertname: QuorateServiceDown, eval_time: 1m }
+      - alertname: QuorateServiceDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quorate, service_name: down }
+            exp_annotations: { summary: "down in quorate has no healthy instance. See Services in the web UI." }
+
+  - name: a lock stays without a holder, one passes on after its delay, and nobody wants a revoked one
+    interval: 1m
+    input_series:
+      - { series: 'quorate_lock_holders{job="quorate",instance="a",key="stuck"}', values: 0x60 }
+      - { series: 'quorate_lock_queue_length{job="quorate",instance="a",key="stuck"}', values: 2x60 }
+      - { series: 'quorate_lock_holders{job="quorate",instance="a",key="passed"}', values: 0 0 1x58 }
+      - { series: 'quorate_lock_queue_length{job="quorate",instance="a",key="passed"}', values: 2 2 1x58 }
+      - { series: 'quorate_lock_holders{job="quorate",instance="a",key="revoked"}', values: 0x60 }
+      - { series: 'quorate_lock_queue_length{job="quorate",instance="a",key="revoked"}', values: 0x60 }
+    alert_rule_test:
+      - { alertname: QuorateLockWithoutHolder, eval_time: 4m }
+      - alertname: QuorateLockWithoutHolder
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quorate, key: stuck }
+            exp_annotations: { summary: "Sessions wait for stuck in quorate, but nobody holds it. See Locks in the web UI." }
+
+  - name: a prefix at 80 % and one at 79 %, and a whole key space above its quota
+    interval: 1m
+    input_series:
+      - { series: 'quorate_prefix_quota_used_bytes{job="quorate",instance="a",space="consul",prefix="a/"}', values: 80x60 }
+      - { series: 'quorate_prefix_quota_limit_bytes{job="quorate",instance="a",space="consul",prefix="a/"}', values: 100x60 }
+      - { series: 'quorate_prefix_quota_used_bytes{job="quorate",instance="a",space="consul",prefix="b/"}', values: 79x60 }
+      - { series: 'quorate_prefix_quota_limit_bytes{job="quorate",instance="a",space="consul",prefix="b/"}', values: 100x60 }
+      - { series: 'quorate_prefix_quota_used_bytes{job="quorate",instance="a",space="etcd",prefix=""}', values: 101x60 }
+      - { series: 'quorate_prefix_quota_limit_bytes{job="quorate",instance="a",space="etcd",prefix=""}', values: 100x60 }
+    alert_rule_test:
+      - { alertname: QuorateNearPrefixQuota, eval_time: 4m }
+      - alertname: QuorateNearPrefixQuota
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quorate, space: consul, prefix: a/ }
+            exp_annotations: { summary: "a/ (consul) in quorate has used 80 % of its quota. Delete data, or raise the quota." }
+          - exp_labels: { severity: warning, job: quorate, space: etcd }
+            exp_annotations: { summary: "The whole key space (etcd) in quorate has used 80 % of its quota. Delete data, or raise the quota." }
+
+  - name: a service without series is down, and the locks without series are well
+    interval: 1m
+    input_series:
+      - { series: 'quorate_series_left_out_failing{job="quorate",instance="a",kind="service"}', values: 1x60 }
+      - { series: 'quorate_series_left_out_failing{job="quorate",instance="a",kind="lock"}', values: 0x60 }
+      - { series: 'quorate_series_left_out{job="quorate",instance="a",kind="lock",cause="permission"}', values: 9x60 }
+    alert_rule_test:
+      - { alertname: QuorateFailingSeriesLeftOut, eval_time: 4m }
+      - alertname: QuorateFailingSeriesLeftOut
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quorate, kind: service }
+            exp_annotations: { summary: "A service in quorate needs attention, but has no series. See the web UI. The metric quorate_series_left_out has the cause." }
+
+  - name: only a follower is scraped, another cluster is scraped in full, and a third has no leader
+    interval: 1m
+    input_series:
+      - { series: 'quorate_raft_knows_leader{job="quorate",instance="a"}', values: 1x60 }
+      - { series: 'quorate_raft_knows_leader{job="quorate-b",instance="c"}', values: 1x60 }
+      - { series: 'quorate_series_left_out{job="quorate-b",instance="d",kind="lock",cause="limit"}', values: 0x60 }
+      - { series: 'quorate_raft_knows_leader{job="quorate-c",instance="e"}', values: 0x60 }
+    alert_rule_test:
+      - { alertname: QuorateSeriesMissing, eval_time: 9m }
+      - alertname: QuorateSeriesMissing
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quorate }
+            exp_annotations: { summary: "Prometheus gets no series of the services, locks and quotas of quorate. Scrape every server, and check the leader's load." }
+
+  - name: two nodes have the same error, and one has a warning
+    interval: 1m
+    input_series:
+      - { series: 'quorate_problems{job="quorate",instance="a",kind="writes_fail",severity="error"}', values: 1x60 }
+      - { series: 'quorate_problems{job="quorate",instance="b",kind="writes_fail",severity="error"}', values: 1x60 }
+      - { series: 'quorate_problems{job="quorate",instance="a",kind="no_leader",severity="error"}', values: 0x60 }
+      - { series: 'quorate_problems{job="quorate",instance="a",kind="unknown_token",severity="warning"}', values: 1x60 }
+    alert_rule_test:
+      - { alertname: QuorateProblem, eval_time: 4m }
+      - alertname: QuorateProblem
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quorate, kind: writes_fail }
+            exp_annotations: { summary: "quorate has the problem writes_fail. Run quorate doctor for its cause and cure." }

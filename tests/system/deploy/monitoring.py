@@ -59,6 +59,37 @@ def run_job(period):
     run("quorate", "lock", f"-http-addr={CLIENT}:8500", f"-every={period}", f"every-{period}", "true")
 
 
+def put(path, body=""):
+    return run("curl", "-sSf", "-X", "PUT", "--data-binary", body, f"http://{CLIENT}:8500/v1/{path}")
+
+
+def hold(key):
+    """Returns a new session that holds the key. If the session ends, nobody gets the key for a minute."""
+    session = create_session()
+    put(f"kv/{key}?acquire={session}")
+    return session
+
+
+def create_session():
+    body = json.dumps({"NodeChecks": [], "LockDelay": "60s"})
+    return json.loads(put("session/create", body))["ID"]
+
+
+def abandon(key):
+    """Leaves a lock with a waiter, and without a holder."""
+    put(f"session/destroy/{hold(key)}")
+    start("waiter", "curl", "-s", "-X", "PUT", f"http://{CLIENT}:8500/v1/lock/{key}?session={create_session()}&wait=5m")
+
+
+def fail_service(name):
+    put("agent/service/register", json.dumps({"Name": name, "Check": {"TTL": "1h"}}))
+
+
+def fill_quota(prefix):
+    put(f"kv/{prefix}large", "x" * 9000)
+    put(f"quota?space=consul&prefix={prefix}&bytes=10000")
+
+
 def start_prometheus(alerts):
     """With the alerts of deploy/, but without their minutes of patience."""
     hasty = [{**alert, "for": "0s"} for alert in alerts]
@@ -100,6 +131,8 @@ print(f"promtool: each of {len(alerts)} alerts fires when it should")
 servers = start_cluster()
 wait_until("a write", lambda: request(f"http://{CLIENT}:8500/v1/kv/k", "PUT", "first"))
 run_job("24h")
+hold("leader")
+put("quota?space=etcd&prefix=&bytes=1000000")
 threading.Thread(target=load, daemon=True).start()
 start_prometheus(alerts)
 
@@ -117,7 +150,11 @@ LOAD = {"QuorateSlowDisk", "QuorateSlowKeys", "QuorateFrequentElections", "Quora
 wait_until("no alert in a healthy cluster", lambda: firing() <= LOAD)
 for fault, cause, expected in (
     ("a job that ran only once", lambda: run_job("10s"), {"QuorateJobOverdue"}),
-    ("a missing directory", lambda: (FILES / "backups").rename(FILES / "gone"), {"QuorateBackupFails", "QuorateBackupOld"}),
+    ("a failed service", lambda: fail_service("web"), {"QuorateServiceDown"}),
+    ("an abandoned lock", lambda: abandon("lost"), {"QuorateLockWithoutHolder"}),
+    ("a nearly full quota", lambda: fill_quota("team/"), {"QuorateNearPrefixQuota"}),
+    ("an abandoned lock with a key too long for a label", lambda: abandon("k" * 513), {"QuorateFailingSeriesLeftOut"}),
+    ("a missing directory", lambda: (FILES / "backups").rename(FILES / "gone"), {"QuorateBackupFails", "QuorateBackupOld", "QuorateProblem"}),
     ("one lost server", servers[0].stop, {"QuorateAgentDown", "QuorateNoFailureTolerance"}),
     ("two lost servers", servers[1].stop, {"QuorateNoLeader", "QuorateRequestsFail"}),
     ("three lost servers", servers[2].stop, {"QuorateClusterDown"}),

@@ -21,4 +21,4 @@ services='service_prefix "" { policy = "read" }'
 create_token server "node_prefix \"$RELEASE-server-\" { policy = \"write\" } $services"
 create_token agent "node_prefix \"$RELEASE-agent-\" { policy = \"write\" } $services"
 create_token dns "node_prefix \"\" { policy = \"read\" } query_prefix \"\" { policy = \"read\" } $services"
-create_token metrics "agent_prefix \"$RELEASE-\" { policy = \"read\" }"
+create_token metrics "agent_prefix \"$RELEASE-\" { policy = \"read\" } metric_prefix \"\" { policy = \"read\" }"
