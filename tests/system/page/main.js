@@ -785,7 +785,7 @@ test('every view fits a phone', async () => {
     'keys/shop/?new=yes',
     'key/shop/rates.yaml',
   ];
-  places.push('key/shop/rates.yaml?history=yes', 'locks', 'sessions', 'changes', 'etcd', 'zookeeper', 'cluster');
+  places.push('key/shop/rates.yaml?history=yes', 'locks', 'sessions', 'changes', 'etcd', 'zookeeper', 'usage', 'cluster');
   await at('nowhere', async (page) => {
     for (const place of places) {
       await page.sees('There is no such page');

@@ -29,6 +29,7 @@ const PLACES = {
   changes: 'shop/config.json',
   etcd: 'No keys yet',
   zookeeper: /No znodes yet|Children/,
+  usage: 'shop/',
   tokens: 'operator',
   [`policies/${BUILT_IN}`]: 'This policy is built in',
   roles: 'No roles yet',

@@ -104,6 +104,7 @@ static FILES: &[(&str, &[u8])] = files! {
     "token.js"
     "traffic.js"
     "transfer.js"
+    "usage.js"
     "value.js"
     "vendor/LICENSES.txt"
     "vendor/hooks.js"

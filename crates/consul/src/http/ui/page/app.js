@@ -24,6 +24,7 @@ import { remembered, useShared } from './shared.js';
 import { Standing } from './standing.js';
 import { LANGUAGES, language, t } from './texts.js';
 import { SignIn, Token, bearer } from './token.js';
+import { Usage } from './usage.js';
 import { ZooKeeper } from './zookeeper.js';
 
 export const VIEWS = {
@@ -39,6 +40,7 @@ export const VIEWS = {
   changes: Changes,
   etcd: Etcd,
   zookeeper: ZooKeeper,
+  usage: Usage,
   tokens: Access,
   policies: Access,
   roles: Access,
@@ -57,6 +59,7 @@ const MENU = {
   changes: ['changes'],
   etcd: ['etcd'],
   zookeeper: ['zookeeper'],
+  usage: ['usage'],
   access: ['tokens', 'policies', 'roles'],
 };
 

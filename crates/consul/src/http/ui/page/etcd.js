@@ -152,7 +152,7 @@ const hex = (byte) => byte.toString(16).padStart(2, '0');
  * @param {string} base64
  * @returns {string}
  */
-function spell(base64) {
+export function spell(base64) {
   // Each match is one byte, or as many as UTF-8 has after such a first byte.
   const units = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[^ -[\]-~]/g;
   return atob(base64).replace(units, (unit) => {
@@ -170,7 +170,7 @@ function spell(base64) {
  * @param {string} spelling
  * @returns {string}
  */
-function inAddress(spelling) {
+export function inAddress(spelling) {
   return spelling.replace(/\\x([\da-fA-F]{2})|\\(\\)|[^\w./-]/gu, (char, code, backslash) =>
     code ? `%${code}` : percents(backslash ?? char),
   );

@@ -7,7 +7,7 @@
 
 import { shared } from './shared.js';
 
-const VIEWS = ['', ...'overview services nodes cluster intentions keys key locks sessions changes etcd zookeeper tokens policies roles'.split(' ')];
+const VIEWS = ['', ...'overview services nodes cluster intentions keys key locks sessions changes etcd zookeeper usage tokens policies roles'.split(' ')];
 /** Views of Consul's page, by their names in its addresses, where the datacenter comes first: links to those lead here too. */
 const CONSUL = {
   services: 'services',

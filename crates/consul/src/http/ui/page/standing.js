@@ -19,6 +19,7 @@ const PERMISSIONS = [
   [/^\/v1\/(summary\/(services|nodes)|health|catalog)/, 'service:read, node:read'],
   [/^\/v1\/summary\/(locks|sessions)/, 'key:read, session:read'],
   [/^\/v1\/connect/, 'service:read'],
+  [/^\/v1\/(usage|quotas)/, 'key:read, etcd_key:read, znode:read'],
   [/^/, 'key:read'],
 ];
 
