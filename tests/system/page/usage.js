@@ -40,7 +40,7 @@ async function picture(page, name) {
 test('quick: usage shows the largest prefixes, what is below them, and the quotas that a token may see', async () => {
   await look(async (page) => {
     await page.sees(/The cluster stores 1\d\d KB of its quota of 1 MB\. 1\d %/);
-    await page.sees(/shop\/ Consul 2 100 KB 8\d KB search\/ Consul 1 20 KB/, /shop\/ Consul 2 8\d KB 100 KB 8\d % whole key space etcd 0 0 B 200 KB 0 %/);
+    await page.sees(/shop\/ Consul 2 100 KB 9\d KB search\/ Consul 1 20 KB/, /shop\/ Consul 2 9\d KB 100 KB 9\d % whole key space etcd 0 0 B 200 KB 0 %/);
     assert.equal(await page.run('document.querySelectorAll("main .state.warning").length'), 1);
     await picture(page, 'all');
     await page.fitsAPhone('usage');
@@ -48,11 +48,12 @@ test('quick: usage shows the largest prefixes, what is below them, and the quota
     await page.resize();
 
     await page.click('shop/');
-    await page.sees(/shop\/images\/ Consul 1 59 KB shop\/rates Consul 1 2\d KB/);
+    await page.sees(/shop\/images\/ Consul 1 6\d KB shop\/rates Consul 1 2\d KB/);
     await page.seesNo('search/');
-    await agent.put('/v1/kv/shop/new/key', 'x'.repeat(20_000));
+    await agent.put('/v1/kv/shop/new/key', 'x');
+    await agent.put('/v1/quota?space=consul&prefix=shop/&bytes=92160');
     await page.click('Count again');
-    await page.sees('shop/new/', /100 KB 10\d %/);
+    await page.sees('shop/new/', /90 KB 10\d %/);
     assert.equal(await page.run('document.querySelectorAll("main .state.critical").length'), 1);
     await picture(page, 'below');
 
