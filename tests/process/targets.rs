@@ -106,7 +106,9 @@ fn commands(words: &[&str]) -> Vec<String> {
 /// Each command that talks to an agent, with arguments that get it that far. Their files are in `dir`.
 pub(super) fn command_lines(agent: &Agent, dir: &TempDir) -> Vec<(String, Vec<String>)> {
     let backup = dir.path().join("backup").display().to_string();
+    agent.put("/v1/kv/saved/key", "old");
     assert!(agent.run(&["snapshot", "save", "-datacenter=dc1", &backup]).status.success());
+    agent.put("/v1/kv/saved/key", "new");
     let [bearer, sink, entry, authority, folder] =
         ["bearer", "sink", "entry", "authority", "folder"].map(|name| dir.path().join(name).display().to_string());
     std::fs::create_dir(&folder).unwrap();
@@ -148,6 +150,7 @@ pub(super) fn command_lines(agent: &Agent, dir: &TempDir) -> Vec<(String, Vec<St
             ["keyring"] => &["-list"],
             ["kv", "import"] => &[r#"[{"key": "a", "value": ""}]"#],
             ["kv", "diff" | "rollback"] => &["-to=1", "a/"],
+            ["kv", "restore"] => &["-other-cluster", &backup, "saved/"],
             ["kv", "promote"] => &["a/", "b/"],
             ["kv", "push"] => &[&folder, "a/"],
             ["kv", "sync"] => &["-once", "a/", &folder],
@@ -157,6 +160,8 @@ pub(super) fn command_lines(agent: &Agent, dir: &TempDir) -> Vec<(String, Vec<St
             ["lock"] => &["a", "true"],
             [.., "set-config"] => &["-max-trailing-logs=7"],
             ["operator", "cluster", "set"] => &["-enforce-agent-tokens"],
+            ["quota", "set"] => &["a/", "1MiB"],
+            ["quota", "delete"] => &["a/"],
             ["session", "destroy" | "info" | "renew"] => &[ID],
             ["session", "release"] => &[ID, "a"],
             ["snapshot", _] => &[&backup],

@@ -150,6 +150,10 @@ def cluster(op):
     op.check("operator autopilot state", {"Servers": dict})
     op.check("operator cluster set -quota-bytes=1000000000", {"QuotaBytes": 1000000000})
     op.check("operator cluster status", {"QuotaBytes": 1000000000, "EnforceAgentTokens": True})
+    op.check("quota set -space=etcd /team/ 1MiB", {"Space": "etcd", "Prefix": "/team/", "Limit": 1 << 20, "Bytes": 0})
+    op.check("quota list", [{"Space": "etcd", "Prefix": "/team/", "Limit": 1 << 20, "Keys": 0}])
+    op.check("usage", {"Limit": 1000000000, "Prefixes": list})
+    op.check("quota delete -space=etcd /team/", {"Space": "etcd", "Prefix": "/team/"})
     op.check("operator usage instances", {"Usage": {"dc1": {"Nodes": 4}}})
 
     token = op.check("join-token create -uses=3", {"Token": str, "Server": False, "UsesLeft": 3})
@@ -311,10 +315,20 @@ def other_cluster(op):
 
 
 def backups(op):
+    op.type("quorate kv put json/saved 1")
     saved = op.check("snapshot save json.snap", {"File": "json.snap", "Index": int})
     op.check("snapshot inspect json.snap", {"Meta": {"Index": saved["Index"]}})
     op.type("quorate kv put json/late 1")
     op.check("snapshot verify json.snap", {"Compared": int, "Differences": [{"Change": "added"}]}, codes=[2])
+    op.type("quorate kv delete json/saved")
+    op.check("kv restore json.snap json/", {"Written": True, "Changes": [{"Key": "json/saved"}]})
+    # It runs until it is stopped.
+    line = "snapshot open json.snap"
+    printed = op.type(
+        f"rm -f opened.json; {op.with_flag(line)} >opened.json & "
+        "until grep -qs '^}' opened.json; do kill -0 $! || exit 1; sleep 0.1; done; kill $!; wait $! && cat opened.json"
+    )
+    op.parse(line, printed, {"Http": str, "Etcd": str, "ZooKeeper": str, "Token": str}, is_stream=False)
     op.check("snapshot restore -dry-run json.snap", dict)
     op.check("snapshot restore json.snap", dict)
 
