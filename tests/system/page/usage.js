@@ -68,7 +68,7 @@ test('quick: usage shows the largest prefixes, what is below them, and the quota
   const { SecretID } = await agent.put('/v1/acl/token', { Policies: [{ Name: 'search' }] });
   const asTeam = async (page) => {
     await page.sees('search/', '你的令牌', 'operator:read');
-    assert.doesNotMatch(await page.text(), /shop\/|还没有配额/);
+    assert.doesNotMatch(await page.text(), /shop\/|还没有配额|quota set/);
     await picture(page, 'team');
   };
   await look(asTeam, { token: SecretID, language: 'zh-CN' });

@@ -8,6 +8,8 @@ import { html, useState } from './html.js';
 import { useOnce, usePolled } from './live.js';
 import { Copy, State } from './parts.js';
 import { link } from './place.js';
+import { isOld, isPartial } from './reading.js';
+import { useShared } from './shared.js';
 import { Table } from './table.js';
 import { t } from './texts.js';
 import { bytes, number } from './time.js';
@@ -132,6 +134,7 @@ function Largest({ rows }) {
 
 /** @param {{ rows: Row[] }} properties */
 function Quotas({ rows }) {
+  const [old, partial] = [useShared(isOld), useShared(isPartial)];
   const { prefix, space, keys, size, limit } = sharedColumns(() => true);
   const cell = (/** @type {Row} */ row) => html`<${Share} used=${row.Bytes} limit=${row.Limit} />`;
   const share = { id: 'share', title: t('usage.used'), width: 190, cell, by: (row) => row.Bytes / row.Limit, descending: true };
@@ -146,6 +149,6 @@ function Quotas({ rows }) {
       words=${(row) => [spelling(row), row.Space]}
       empty=${t('usage.quotas.none')}
     />
-    ${rows.length === 0 && html`<${Copy} text="quorate quota set team/ 100MiB" />`}
+    ${rows.length === 0 && !old && !partial && html`<${Copy} text="quorate quota set team/ 100MiB" />`}
   `;
 }
