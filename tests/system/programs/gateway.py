@@ -68,20 +68,20 @@ def start_servers(name, count, **settings):
     """Starts a cluster that speaks etcd's protocol. Unless the settings say otherwise, it denies by default."""
     servers = [Host(f"{name}{number}") for number in range(count)]
     for server in servers:
-        server.configure_agent(servers, ports={"etcd": 2379}, **settings).start()
+        server.configure_agent(servers, **{"ports": {"etcd": 2379}} | settings).start()
     for server in servers:
         server.agent.wait_for_leader()
     return servers
 
 
-def start_secure_servers(name, count, clients):
+def start_secure_servers(name, count, clients, **settings):
     """Starts a cluster that asks for certificates, and denies by default. `clients` has the rules for each common name.
 
     Each host has the management token. `certificate(NAME)` has the files of a client, also for the name `stranger`,
     which has no token."""
     create_certificates(["server", "stranger", *clients])
     files = dict(zip(("ca_file", "cert_file", "key_file"), certificate("server"), strict=True))
-    servers = start_servers(name, count, tls={"etcd": files | {"verify_incoming": True}})
+    servers = start_servers(name, count, tls={"etcd": files | {"verify_incoming": True}}, **settings)
     management = wait_until("the first token", lambda: servers[0].ask("/v1/acl/bootstrap", {}))["SecretID"]
     for server in servers:
         server.environment["CONSUL_HTTP_TOKEN"] = management
@@ -97,7 +97,7 @@ def create_certificates(common_names: list[str]) -> None:
     addresses = ",".join(f"IP:127.0.1.{number}" for number in range(1, 33))
     new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
     Host(os.path.basename(CERTIFICATES)).run(f"""
-        {new} -subj /CN=authority -keyout ca.key -out ca.crt
+        {new} -subj /CN=authority -keyout ca.key -out ca.crt -addext keyUsage=critical,keyCertSign
         for name in {names}; do
             {new} -subj /CN=$name -keyout $name.key -out $name.crt -CA ca.crt -CAkey ca.key \
                 -addext basicConstraints=CA:FALSE -addext subjectAltName={addresses}
