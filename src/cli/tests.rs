@@ -1,5 +1,7 @@
 //! Tests whole command lines with a fake agent: what they print, and their exit codes.
 
+mod scripted;
+
 use std::error::Error;
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -201,6 +203,7 @@ fn help_of_every_command_has_examples() {
         "kv log",
         "kv promote",
         "kv push",
+        "kv restore",
         "kv rollback",
         "kv rule",
         "kv rule delete",
@@ -216,11 +219,17 @@ fn help_of_every_command_has_examples() {
         "operator autopilot set-config",
         "operator autopilot state",
         "operator raft",
+        "quota",
+        "quota delete",
+        "quota list",
+        "quota set",
         "snapshot",
         "snapshot save",
         "snapshot inspect",
+        "snapshot open",
         "snapshot restore",
         "txn",
+        "usage",
         "validate",
         "version",
         "watch",

@@ -95,6 +95,8 @@ fn example(method: &str, path: &str, ids: &Value, column: usize) -> (String, Str
         "/v1/query" => (r#"{"Name": "other", "Service": {"Service": "other"}}"#, ""),
         "/v1/coordinate/update" => (r#"{"Node": "nowhere", "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0]}}"#, ""),
         "/v1/session/create" => ("{}", ""),
+        "/v1/quota" if method == "PUT" => ("", "?space=consul&prefix=other&bytes=1000000"),
+        "/v1/quota" => ("", "?space=consul&prefix=other"),
         path if path.starts_with("/v1/folder/amend/") => (r#"{"Draft": "other", "Base": 1}"#, "?cas=0"),
         path if path.starts_with("/v1/folder/draft/") => ("", "?name=other"),
         path if path.starts_with("/v1/folder/report/") => {

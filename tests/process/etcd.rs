@@ -325,6 +325,26 @@ fn an_import_above_the_quota_writes_nothing() {
 }
 
 #[test]
+fn a_full_prefix_refuses_puts_without_an_alarm_and_stops_an_import() {
+    let (source, target) = (Etcd::start(&[]), Etcd::start(&[]));
+    let limit = |etcd: &Etcd| assert!(etcd.agent.run(&["quota", "set", "-space=etcd", "/a/", "1"]).status.success());
+    limit(&source);
+    assert!(source.put("/a/1", "v")["header"].is_string());
+    let refused = source.put("/a/2", "v").to_string();
+    assert!(refused.contains("etcdserver: mvcc: database space exceeded"), "{refused}");
+    assert!(source.call("maintenance/alarm", json!({}))["alarms"].is_null());
+    assert!(source.put("/b/1", "v")["header"].is_string());
+
+    assert!(source.agent.run(&["quota", "delete", "-space=etcd", "/a/"]).status.success());
+    for key in ["/a/2", "/a/3", "/a/4"] {
+        source.call("kv/put", json!({"key": STANDARD.encode(key), "value": STANDARD.encode(vec![0; 1_200_000])}));
+    }
+    limit(&target);
+    let error = stderr(&target.agent.run(&["etcd", "import", &format!("http://{}", source.port)]));
+    assert!(error.contains(r#"the prefix "/a/" of the key space etcd"#), "{error}");
+}
+
+#[test]
 fn the_limit_of_operations_can_be_raised() {
     for (settings, max) in [(&[][..], 128), (&["-hcl=etcd { max_txn_ops = 512 }"], 512)] {
         let etcd = Etcd::start(settings);

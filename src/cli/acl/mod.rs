@@ -10,8 +10,6 @@ mod page;
 mod policy;
 mod role;
 mod template;
-#[cfg(test)]
-mod tests;
 mod token;
 
 use std::process::ExitCode;

@@ -43,6 +43,26 @@ impl Etcd {
 }
 
 #[test]
+fn users_guard_the_usage_of_their_keys_on_the_http_port() {
+    let mut etcd = Etcd::with_users();
+    etcd.log_in("root", "secret");
+    for key in ["shop/a", "inbox/a"] {
+        assert!(etcd.put(key, "v")["header"].is_string());
+    }
+    let names = |etcd: &Etcd| {
+        let usage = etcd.agent.client(&etcd.token).get("/v1/usage?space=etcd");
+        Vec::from_iter(usage["Prefixes"].as_array().unwrap().iter().map(|row| row["Prefix"].clone()))
+    };
+    assert_eq!(names(&etcd).len(), 2);
+    etcd.log_in("shop", "secret");
+    assert_eq!(names(&etcd), ["shop/"]);
+    etcd.log_in("inbox", "secret");
+    assert!(names(&etcd).is_empty(), "the permission to write includes no reading");
+    etcd.token.clear();
+    assert!(names(&etcd).is_empty());
+}
+
+#[test]
 fn auth_enable_closes_the_port_but_not_its_metrics() {
     let mut etcd = Etcd::with_users();
     etcd.token.clear();
