@@ -16,6 +16,7 @@ use quorate_node::state::restore::{RestoreStage, unpack};
 use quorate_node::state::{self, Command, CommandReply, CommandResponse, State, etcd, zookeeper};
 use serde_json::{Value, json};
 
+use crate::model::SpacePrefix;
 use crate::request::MARK;
 
 /// The request ids of the generator begin with this, and end with the number of the write.
@@ -77,7 +78,7 @@ impl fmt::Display for Lease {
 
 #[derive(Debug, Clone, Default)]
 pub enum Event {
-    /// It does not concern the model. That includes a write which the quota or a change of permissions has stopped.
+    /// It does not concern the model. That includes a write which the cluster's quota or a change of permissions has stopped.
     #[default]
     Other,
     Write(Write),
@@ -136,6 +137,14 @@ pub struct Write {
     pub is_merge: bool,
     /// See [`ModelLogEntry::history_floor`].
     pub history_floor: u64,
+    pub quota_refusal: Option<QuotaRefusal>,
+}
+
+/// The quota of a prefix for which the state has refused a write.
+#[derive(Debug, Clone)]
+pub struct QuotaRefusal {
+    pub scope: SpacePrefix,
+    pub limit: u64,
 }
 
 /// Reads the entries of one log, in their order.
@@ -201,7 +210,8 @@ impl ModelLogReader {
                 Event::Expired { lease: Lease::ZooKeeper(timer.as_u64_pair().1.cast_signed()), term }
             }
             _ if let Some(tag) = tag(&entry) => {
-                Event::Write(Write { author, is_conflict, history_floor, ..write(tag, &entry) })
+                let quota_refusal = quota_refusal(response);
+                Event::Write(Write { author, is_conflict, history_floor, quota_refusal, ..write(tag, &entry) })
             }
             (Command::Register(all), _)
                 if all.checks.iter().any(|check| check.id == "serfHealth" && check.status == CheckStatus::Critical) =>
@@ -268,6 +278,11 @@ pub fn reaped(entry: &state::CommandEntry, before: i64, state: &State) -> Vec<(S
         is_reap.then(|| state.zookeeper().events_after(before.cast_unsigned())).flatten().into_iter().flatten();
     let deleted = events.filter(|event| event.kind == zookeeper::ZnodeEventKind::Deleted);
     deleted.map(|event| (event.path.to_string(), event.zxid.cast_signed())).filter(|it| it.0.contains(MARK)).collect()
+}
+
+fn quota_refusal(response: &CommandResponse) -> Option<QuotaRefusal> {
+    let Err(Refusal::PrefixQuotaExceeded { space, prefix, quota, .. }) = &response.reply else { return None };
+    Some(QuotaRefusal { scope: SpacePrefix { space: space.to_string(), prefix: prefix.to_string() }, limit: *quota })
 }
 
 fn tag(entry: &state::CommandEntry) -> Option<String> {

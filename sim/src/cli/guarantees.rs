@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn every_group_of_guarantees_can_be_quoted() {
-        for (letter, count) in "RGSNADMEZCL".chars().zip([10, 6, 6, 7, 9, 5, 3, 5, 4, 5, 22]) {
+        for (letter, count) in "RGSNADMEZCL".chars().zip([11, 6, 6, 7, 9, 5, 3, 5, 4, 5, 22]) {
             (1..=count).for_each(|number| assert!(quote(&format!("{letter}{number}")).is_some(), "{letter}{number}"));
         }
     }

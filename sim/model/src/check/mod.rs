@@ -9,7 +9,8 @@
 //! - Without a fault, a blocking query ends soon after its response has changed, and not without a reason.
 //!
 //! `leases.rs` and `decisions.rs` check the entries that no client has requested, `watches.rs` etcd's watches,
-//! `agents.rs` the API of each agent, and `zookeeper.rs` the connections of that protocol.
+//! `agents.rs` the API of each agent, `quotas.rs` which writes a quota refuses, and `zookeeper.rs` the connections of
+//! that protocol.
 //!
 //! From each entry the model takes only what it cannot predict: the time and the random ids. "Soon" means within 1.5 s,
 //! and clocks may drift by 2 %. Faults can delay what servers do, so deadlines apply only from 10 s after the last
@@ -18,6 +19,7 @@
 mod agents;
 mod decisions;
 mod leases;
+mod quotas;
 #[cfg(test)]
 mod tests;
 mod watches;
@@ -31,7 +33,7 @@ use std::time::Duration;
 use crate::expected::{ExpectedResponse, status};
 use crate::history::{Instant, Record, RecordedExchange};
 use crate::log::{Event, ModelLogEntry, Write};
-use crate::model::{Model, ModelMoment, ModelPast, WriteOutcome};
+use crate::model::{Model, ModelMoment, ModelPast, WriteOutcome, at_once};
 use crate::obligations::{self, Origin};
 use crate::request::{HttpResponse, ModelSetup, Request, blames_revocations, number};
 use crate::violation::Violation;
@@ -196,7 +198,7 @@ impl<'a> Checker<'a> {
                 }
                 self.report(entry.at, violation);
             }
-            if has_changed || next.timers != before.timers {
+            if has_changed || next.timers != before.timers || next.quotas != before.quotas {
                 model = Arc::new(next);
             }
         }
@@ -219,7 +221,17 @@ impl<'a> Checker<'a> {
             return;
         }
         let mut wrong = Vec::from_iter(self.authorize(request, write, first).err());
-        let outcome = model.write(request, write, ModelPast(&self.moments));
+        let mut outcome = model.write(request, write, ModelPast(&self.moments));
+        let before = &*self.moments[position - 1].model;
+        if let Some(refusal) = &write.quota_refusal {
+            let has_other_fault = outcome(model).is_some_and(|response| response.status != 200);
+            let after = if has_other_fault { None } else { Some(&*model) };
+            wrong.extend(quotas::check_refused(before, after, request, refusal).err());
+            self.verdict.count(format!("refusal by a quota in {}", refusal.scope.space));
+            (*model, outcome) = (before.clone(), at_once(quotas::refusal_of(request)));
+        } else {
+            wrong.extend(quotas::check_accepted(before, model, request).err());
+        }
         let has_changed = model.tables != self.moments[position - 1].model.tables;
         if has_risen && !has_changed && !Model::may_take_idle_revision(request) {
             wrong.push(

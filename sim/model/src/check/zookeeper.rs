@@ -13,7 +13,7 @@ use std::time::Duration;
 use quorate_node::zookeeper::client::ReplyFrame;
 use quorate_node::zookeeper::wire::{EVENT, opcode};
 
-use super::Checker;
+use super::{Checker, quotas};
 use crate::history::Instant;
 use crate::log::{Event, ZnodeWrite};
 use crate::model::Model;
@@ -149,6 +149,7 @@ impl Checker<'_> {
             let violation = Violation::new("Z1", "a write succeeds that must fail");
             return Err(violation.exchange(request, zookeeper::expected(&outcome), "an entry that is applied"));
         };
+        quotas::check_accepted_znodes(&self.moments[position].model, replay.newest(), request)?;
         if write.zxid <= replay.trees[replay.trees.len() - 1].0.max(self.moments[position].entry.zxid) {
             return Err(wrong("a write takes no new zxid"));
         }
@@ -303,6 +304,9 @@ impl<'a> Follower<'a> {
             self.watches.take_if(|_| request.ops().is_empty());
             return Ok(());
         }
+        if self.is_refused_by_quota(request, [sent, received], reply) {
+            return Ok(());
+        }
         let has_watch = self.change_watches(request, reply);
         let mut expected = Vec::from_iter(self.possible(first, received).iter().filter_map(|who| match request {
             Request::FindWatch { watch: (path, _), .. } => {
@@ -323,6 +327,14 @@ impl<'a> Follower<'a> {
         };
         let violation = Violation::new("Z1", format!("a request gets the wrong reply at zxid {zxid}"));
         Err(violation.exchange(request, zookeeper::expected(&expected), zookeeper::actual(&expected, reply)))
+    }
+
+    /// Whether the reply is a refusal that the quota of a subtree explains.
+    fn is_refused_by_quota(&self, request: &Request, [sent, received]: [Instant; 2], reply: &ReplyFrame) -> bool {
+        let of_ops = &errors(request, reply)[usize::from(matches!(request, Request::Multi(_)))..];
+        let Some(position) = of_ops.iter().position(|error| *error == QUOTA_EXCEEDED) else { return false };
+        let (tree, mut models) = (self.replay.at(self.zxid), self.checker.models(sent.entries..=received.entries));
+        models.any(|(model, _)| quotas::may_refuse_znode(model, tree, request.ops(), position))
     }
 
     /// The sender with the permissions of each of these moments.

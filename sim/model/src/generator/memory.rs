@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::races::Races;
 use super::repeats::Repeats;
+use crate::model::SpacePrefix;
 use crate::request::{HttpResponse, MARK, Request, list, number, text};
 
 /// How many ids of each kind it keeps.
@@ -36,6 +37,8 @@ pub struct GeneratorMemory {
     pub registration: Option<Value>,
     /// The lookup that clients repeat, by its route and by whether it is `cached`.
     pub popular: BTreeMap<(&'static str, bool), Request>,
+    /// The prefixes that have a quota.
+    pub quotas: BTreeSet<SpacePrefix>,
     pub races: Races,
     pub repeats: Repeats,
     /// The last operation that was drawn for ZooKeeper's protocol.
@@ -62,6 +65,11 @@ impl GeneratorMemory {
         }
         if request.route == "/v1/catalog/register" {
             self.registration = Some(request.body.clone());
+        }
+        match (request.method, request.route) {
+            ("PUT", "/v1/quota") => drop(self.quotas.insert(SpacePrefix::named_by(request))),
+            ("DELETE", "/v1/quota") => drop(self.quotas.remove(&SpacePrefix::named_by(request))),
+            _ => {}
         }
         self.races.learn(request, &response.body);
         if request.tag.is_some() || request.is_for_agent() && request.method == "PUT" {

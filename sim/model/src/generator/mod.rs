@@ -21,6 +21,7 @@ mod invalid;
 mod lookups;
 mod memory;
 mod operations;
+mod quotas;
 mod races;
 mod repeats;
 mod semaphores;

@@ -45,7 +45,7 @@ macro_rules! family {
 }
 
 pub const OPERATIONS: &[&[Operation]] =
-    &[KV, FOLDER, SESSIONS, TXN, CATALOG, ACL, LOGIN, QUERY, CONFIG, AGENT, ETCD, SNAPSHOT];
+    &[KV, FOLDER, SESSIONS, TXN, CATALOG, ACL, LOGIN, QUERY, CONFIG, AGENT, ETCD, SNAPSHOT, QUOTA];
 
 const KV: &[Operation] = family! { d;
     GET "/v1/kv/{*key}" Blocking 14 { read_keys(d) }
@@ -313,6 +313,13 @@ const SNAPSHOT: &[Operation] = family! { d;
             _ => (d.request.method, d.request.route) = ("GET", "/v1/session/list"),
         }
     }
+};
+
+const QUOTA: &[Operation] = family! { d;
+    PUT "/v1/quota" Write 3 { d.set_quota() }
+    DELETE "/v1/quota" Write 3 { d.delete_quota() }
+    GET "/v1/quotas" Read 1 { d.read_quotas() }
+    GET "/v1/usage" Read 1 { d.read_usage() }
 };
 
 fn read_keys(d: &mut RandomDraw<'_>) {

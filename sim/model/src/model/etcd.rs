@@ -6,6 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 use super::permissions::Level;
+use super::quotas::DataWrite;
 use super::{Model, ModelPast, Permissions, Table};
 use crate::expected::{ExpectedResponse, Refusable, ok, status};
 use crate::request::{Request, list, number, text};
@@ -193,6 +194,15 @@ fn flattened(operation: &Value) -> Vec<(&str, &Value)> {
     let branches = || list(&fields["success"]).iter().chain(list(&fields["failure"]));
     let nested = branches().flat_map(|op| flattened(op).into_iter().skip(1));
     [(kind, fields)].into_iter().chain(branches().map(parts)).chain(nested).collect()
+}
+
+/// The puts of all branches. In a transaction with comparisons, one with a lease can be the claim of a lock.
+pub(super) fn data_writes(request: &Request) -> Vec<DataWrite> {
+    let operation = operation(request);
+    let puts = flattened(&operation).into_iter().filter(|(kind, _)| *kind == "put");
+    let is_txn = request.route == "/v3/kv/txn";
+    puts.map(|(_, put)| DataWrite { name: decoded(&put["key"]), may_be_lock: is_txn && number(&put["lease"]) != 0 })
+        .collect()
 }
 
 /// The name under which the directory of a key is delayed.

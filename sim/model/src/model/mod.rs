@@ -16,6 +16,7 @@ mod keys;
 mod locks;
 mod permissions;
 mod queries;
+mod quotas;
 mod restore;
 mod revocation;
 mod semaphores;
@@ -31,6 +32,7 @@ pub use self::acl::links;
 pub use self::agent::{AGENT_MARK, Agent};
 pub use self::invalid::{MAX_KEY, MAX_OPERATIONS, MAX_PAGE};
 pub use self::permissions::{ANONYMOUS, Level, Permissions};
+pub use self::quotas::{SpacePrefix, StoredRows};
 pub use self::semaphores::SEMAPHORE_FLAGS;
 use crate::expected::{ExpectedResponse, Refusable, status};
 use crate::log::{Event, Lease, ModelLogEntry, Write};
@@ -80,6 +82,8 @@ pub struct ModelTables {
 pub struct Model {
     pub tables: ModelTables,
     pub timers: folder::Timers,
+    /// In bytes. They are apart from the tables, because they change without a revision.
+    pub quotas: BTreeMap<SpacePrefix, u64>,
     setup: Arc<ModelSetup>,
     /// The cluster version whose rules the current entry follows.
     version: u8,
@@ -174,6 +178,7 @@ impl Model {
                     "query" => queries::read(self, request, &permissions),
                     "config" | "connect" => config::read(self, request, &permissions),
                     "folder" => folder::read(self, request, &permissions, past),
+                    "quotas" | "usage" => Ok(quotas::read(self, request)),
                     "etcd" => etcd::read(self, request, &permissions, past),
                     // The log shows what a restore does.
                     _ => Ok(status(200)),
@@ -252,6 +257,7 @@ impl Model {
             "query" => queries::admit(self, request, &permissions)?,
             "config" | "connect" => config::admit(request, &permissions)?,
             "folder" => folder::admit(self, request, &permissions)?,
+            "quota" => quotas::admit(request, &permissions)?,
             _ => etcd::admit(self, request, &permissions)?,
         }
         self.validate_values(request).map(|()| Value::Null)
@@ -267,6 +273,9 @@ impl Model {
         // A server that lags may still see the key, and then leaves this refusal to the entry.
         if (request.method, request.route) == ("PUT", "/v1/lock/{*key}") {
             return self.validate_lock(&request.name).err();
+        }
+        if family(request) == "quota" {
+            return quotas::require_version(past.last().version).err();
         }
         let mut stranger = request.clone();
         stranger.token = ANONYMOUS.into();
@@ -318,6 +327,7 @@ impl Model {
             "acl" => acl::write(self, request, write),
             "query" => queries::write(self, request, write).map(at_once),
             "config" | "connect" => config::write(self, request).map(at_once),
+            "quota" => quotas::write(self, request).map(at_once),
             _ => etcd::write(self, request, past).map(at_once),
         }
     }
@@ -341,7 +351,9 @@ impl Model {
             Event::TimePassed => self.pass_time(),
             Event::Restored(restore) => {
                 self.revision = entry.revision;
-                self.restore(&past.0[restore.entries].model, restore);
+                let backup = &past.0[restore.entries];
+                self.restore(&backup.model, restore);
+                self.restore_quotas(&backup.model, backup.entry.version);
             }
             Event::LocksDelayed(duration) => self.delay_all_locks(*duration),
             Event::Expired { .. } | Event::NodeFailed(_) | Event::Other | Event::Write(_) => {}
@@ -350,7 +362,7 @@ impl Model {
     }
 }
 
-fn at_once(expected: ExpectedResponse) -> WriteOutcome {
+pub fn at_once(expected: ExpectedResponse) -> WriteOutcome {
     Box::new(move |_| Some(expected.clone()))
 }
 

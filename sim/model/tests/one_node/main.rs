@@ -7,6 +7,7 @@
 //! - Every verb of a transaction is generated.
 //! - Every field of a request type is generated wherever it can occur. `fields.rs` lists the exceptions.
 //! - At least one lease expires in each protocol, and so does that of a revoked hold.
+//! - The quota of a prefix refuses a write of Consul's keys, and one of etcd's.
 //! - For each way of revoking a permission, at least one request races with the revocation.
 
 #![allow(clippy::unwrap_used, reason = "a test")]
@@ -42,7 +43,9 @@ const ZOOKEEPER_CLIENTS: usize = 3;
 const DURATION: Duration = Duration::from_secs(30);
 
 /// The model must have checked each of these.
-const SITUATIONS: [&str; 12] = [
+const SITUATIONS: [&str; 14] = [
+    "refusal by a quota in consul",
+    "refusal by a quota in etcd",
     "expiry of a revoked hold",
     "expiry in Consul",
     "expiry in etcd",

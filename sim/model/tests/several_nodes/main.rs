@@ -218,7 +218,7 @@ cases! {
         restarted_agents_follow_a_recovery_together retry_max_lets_an_agent_wait_for_a_recovery
         agent_without_its_last_cluster_id_stays_too
         copy_at_an_announced_address_stops_no_server;
-    upgrade: a_forgotten_server_stops_nobody_and_is_named backups_of_releases;
+    upgrade: a_forgotten_server_stops_nobody_and_is_named backups_of_releases quotas_wait_for_the_last_server;
     views: views_have_the_bytes_of_servers watchers_share_a_delta delayed_deltas permissions_in_a_view
         views_change_their_server watchers_of_unchanged_rows queries_without_a_view;
     witnesses: agent_refuses_servers_that_were_rolled_back rollback_without_a_witness clone_of_the_only_server_takes_no_agent

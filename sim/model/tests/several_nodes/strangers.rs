@@ -27,6 +27,8 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("/v1/lock/", "ttl=15s&candidate=$&service=$", ""),
     ("/v1/lock/", "candidate=$", ""),
     ("/v1/job/", "fence=1", r#"{"Began": 1, "PeriodMs": 60000}"#),
+    ("/v1/quota", "space=consul&prefix=x&bytes=1", ""),
+    ("/v1/quota", "space=etcd&prefix=", ""),
     ("/v1/txn", "", "[]"),
     ("/v1/folder/content/", "", r#"{"Delete": ["$"]}"#),
     ("/v1/folder/content/", "", r#"{"Draft": "x"}"#),

@@ -1,4 +1,4 @@
-//! Servers that are too old are kept out, and the backups of all releases open.
+//! Servers that are too old are kept out, new features wait for the last server, and the backups of all releases open.
 
 use quorate_model::ok;
 use quorate_node::state::{OLDEST_RUNNING_FORMAT, STATE_FORMAT};
@@ -33,6 +33,25 @@ pub async fn a_forgotten_server_stops_nobody_and_is_named(t: &Testbed) -> Checke
     t.start("s3", &[]).await?;
     t.at("s3").soon(30.0, "GET /v1/kv/?keys&stale", ok(json!(["a"]))).await?;
     finds(t, "s1", 90, &[]).await
+}
+
+pub async fn quotas_wait_for_the_last_server(t: &Testbed) -> Checked {
+    const SET: &str = "PUT /v1/quota?space=consul&prefix=team/&bytes=1";
+    t.set_version("s3", OLDEST_RUNNING_FORMAT);
+    t.bootstrap(&THREE, &[]).await?;
+    for server in THREE {
+        t.at(server).refuses(SET, Value::Null, "cluster version").await?;
+        t.at(server).put(&format!("/v1/kv/team/{server}"), Value::Null).await?;
+    }
+    t.at("s1").shows("/v1/quotas", json!([])).await?;
+
+    t.stop("s3").await;
+    t.set_version("s3", STATE_FORMAT);
+    t.start("s3", &[]).await?;
+    t.at("s3").soon(60.0, SET, ok(json!(true))).await?;
+    // The keys from before the upgrade count.
+    t.at("s3").shows("/v1/quotas", json!([{"Prefix": "team/", "Limit": 1, "Keys": 3}])).await?;
+    t.at("s1").refuses("PUT /v1/kv/team/new", Value::Null, "quota").await
 }
 
 /// A restore checks the digest of a backup, so it fails if the hash of a row has changed since that release.

@@ -1,11 +1,13 @@
 //! Rules, versions and expiries: what a folder adds to every write of its keys (C1, C3 to C5).
 //!
-//! `routes.rs` has `/v1/folder` itself, `merge.rs` the drafts whose folder has changed, and `locks.rs` the keys of locks.
+//! `routes.rs` has `/v1/folder` itself, `merge.rs` the drafts whose folder has changed, `locks.rs` the keys of locks, and
+//! `usage.rs` what counts against a quota.
 
 mod locks;
 mod merge;
 mod rollouts;
 mod routes;
+mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -27,6 +27,7 @@ pub const MAY_GROW: &[(&str, &[&str])] = &[
             "GET /v1/health/state/any unless node-meta=",
             "GET /v1/health/state/passing unless node-meta=",
             "GET /v1/query",
+            "GET /v1/quotas",
             "GET /v1/session/list",
             "GET /v1/zookeeper/imports/records",
             "GET /v1/zookeeper/nodes",
@@ -44,8 +45,12 @@ pub const MAY_GROW: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "it counts the agent's own checks by kind or status, and the metrics count the overdue jobs",
+        "it counts the agent's own checks by kind or status, and the metrics count jobs, instances, locks and quotas",
         &["GET /v1/agent/metrics", "GET /v1/agent/self"],
+    ),
+    (
+        "it compares the children of a prefix, up to a bound that both clusters stay below",
+        &["GET /v1/usage unless prefix="],
     ),
     ("it counts all instances by kind, for a rare report", &["GET /v1/operator/usage"]),
     ("it counts the agents that a successor would call, for a dry run", &["GET /v1/operator/successor"]),
