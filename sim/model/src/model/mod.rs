@@ -188,7 +188,9 @@ impl Model {
                     ..expected
                 })
             });
-        response.unwrap_or_else(|refusal| refusal)
+        let expected = response.unwrap_or_else(|refusal| refusal);
+        // A dry run is refused as its write would be.
+        if self.may_meet_full_quota(request) { status(500).or(expected) } else { expected }
     }
 
     /// Whether a server may respond that it has forgotten an index. A small history keeps at least its revisions.

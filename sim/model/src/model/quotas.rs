@@ -175,6 +175,15 @@ impl Model {
         }
     }
 
+    /// Whether a request stores Consul's keys under a prefix that can have reached its quota.
+    pub(super) fn may_meet_full_quota(&self, request: &Request) -> bool {
+        let writes = if request.is_etcd() { Vec::new() } else { self.data_writes(request) };
+        self.quotas.iter().any(|(scope, limit)| {
+            writes.iter().any(|write| scope.covers("consul", &write.name))
+                && self.stored_rows(scope).max_bytes() >= *limit
+        })
+    }
+
     /// A backup replaces the quotas, unless it is too old to have any.
     pub(super) fn restore_quotas(&mut self, backup: &Model, version_of_backup: u8) {
         if version_of_backup >= SINCE {
