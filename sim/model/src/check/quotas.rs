@@ -19,6 +19,8 @@ use crate::zookeeper::{self, Op};
 
 /// gRPC's status code.
 const RESOURCE_EXHAUSTED: u64 = 8;
+/// A key that a lock has created has a mark of so many bytes, which a write of data frees.
+const MARK_OF_LOCK: u64 = 8;
 /// The flags of a creation.
 const EPHEMERAL: [i32; 2] = [1, 3];
 
@@ -49,7 +51,7 @@ pub fn check_accepted(before: &Model, after: &Model, request: &Request) -> Resul
             continue;
         }
         let (old, new) = (before.stored_rows(scope), after.stored_rows(scope));
-        if old.min_bytes() >= *limit && old.fit_into(&new) && !new.fit_into(&old) {
+        if old.min_bytes() >= *limit && old.fit_into(&new) && new.min_bytes() > old.min_bytes() + MARK_OF_LOCK {
             return Err(unenforced(scope, *limit, &old).with("request", request));
         }
     }
