@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::etcd::{ACL, Etcd};
-use crate::support::{Client, Process, Response, program, request, wait_until};
+use crate::support::{Client, Process, Response, program, request, wait_until, without_contexts};
 
 pub struct OpenedBackup {
     process: Process,
@@ -157,13 +157,20 @@ fn only_the_printed_token_is_accepted() {
 }
 
 #[test]
-fn the_backup_of_every_release_opens() {
+fn the_backup_of_every_release_opens_without_problems() {
     let files = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/upgrade")).unwrap();
     let mut backups = Vec::from_iter(files.map(|file| file.unwrap().path()));
     backups.retain(|path| path.extension().is_some_and(|extension| extension == "snap"));
     assert!(!backups.is_empty());
-    for path in backups {
-        let opened = OpenedBackup::of(&fs::read(&path).unwrap());
+    let all = Vec::from_iter(backups.iter().map(|path| OpenedBackup::of(&fs::read(path).unwrap())));
+    // A task that keeps failing becomes a problem after 10 s.
+    std::thread::sleep(Duration::from_secs(12));
+    for (path, opened) in backups.iter().zip(all) {
+        let status = opened.client.output_of(without_contexts().args(["status", "-format=json"]));
+        let status: Value = serde_json::from_slice(&status.stdout).unwrap();
+        for part in ["Leader", "Servers", "Problems"] {
+            assert_eq!(status[part]["Level"], "ok", "{}: {}", path.display(), status[part]);
+        }
         assert_eq!(opened.client.send("GET", "/v1/kv/?keys", "").status, 200, "{}", path.display());
         assert_eq!(opened.client.with("").send("GET", "/v1/acl/tokens", "").status, 403, "{}", path.display());
     }

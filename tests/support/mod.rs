@@ -42,7 +42,7 @@ pub fn program() -> PathBuf {
 }
 
 /// The program, without the contexts of the user who runs the tests.
-fn without_contexts() -> Command {
+pub fn without_contexts() -> Command {
     let mut command = Command::new(program());
     command.env("QUORATE_CONTEXTS", "/dev/null").env_remove("QUORATE_CONTEXT");
     command

@@ -184,6 +184,8 @@ pub struct AgentSetup {
     /// This node, as it should be in the catalog.
     pub node: Node,
     pub server: bool,
+    /// Whether this server shows a backup, in whose catalog it must not register.
+    pub is_read_only: bool,
     pub gossip: Option<Gossip>,
     /// Where registrations are stored.
     pub dir: Option<PathBuf>,
@@ -210,7 +212,7 @@ impl Agent {
     }
 
     async fn launch(world: &World, setup: AgentSetup, results_timeout: Duration) -> Result<Agent> {
-        let AgentSetup { servers, tokens, node, server, gossip, dir, defined, sidecar_ports } = setup;
+        let AgentSetup { servers, tokens, node, server, is_read_only, gossip, dir, defined, sidecar_ports } = setup;
         let now = world.clock.now();
         let mut local = LocalState::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
         let [on_server, on_client] = REGISTRATION_MEMORY_DIVISORS;
@@ -249,13 +251,16 @@ impl Agent {
             synced: watch::Sender::new(0),
             events: watch::Sender::new(UserEvents::default()),
         });
-        let mut tasks = vec![
-            world.spawn(sync_after_first_results(inner.clone(), results_timeout)),
-            world.spawn(resync::run(inner.clone(), gossip.as_ref().map(Gossip::cluster_changes))),
+        let mut tasks = Vec::new();
+        if !is_read_only {
+            tasks.push(world.spawn(sync_after_first_results(inner.clone(), results_timeout)));
+            tasks.push(world.spawn(resync::run(inner.clone(), gossip.as_ref().map(Gossip::cluster_changes))));
+        }
+        tasks.extend([
             world.spawn(run::run(inner.clone())),
             world.spawn(run::reap(inner.clone())),
             world.spawn(files_follow(inner.clone())),
-        ];
+        ]);
         if let Some(gossip) = gossip {
             tasks.push(world.spawn(events::hear(inner.clone(), gossip.events().follow())));
             tasks.push(world.spawn(coordinate::send_updates(inner.clone(), gossip)));

@@ -170,12 +170,14 @@ impl LeaderDuties {
         let world = &inner.world;
         let duties: Arc<dyn LeaderRequestHandler> = inner.clone();
         inner.raft.serve(&duties);
-        let mut tasks = vec![world.spawn(inner.lessors.clone().run(inner.raft.clone()))];
+        let mut tasks = vec![
+            world.spawn(inner.lessors.clone().run(inner.raft.clone())),
+            world.spawn(autopilot::run(inner.clone())),
+        ];
         // The other duties only write.
         if !inner.raft.is_read_only() {
             tasks.extend([
                 world.spawn(queues::run_timers(world.clone(), inner.raft.clone(), updates.locks.clone())),
-                world.spawn(autopilot::run(inner.clone())),
                 world.spawn(write_coordinates(inner.clone())),
                 world.spawn(upkeep(inner.clone())),
             ]);

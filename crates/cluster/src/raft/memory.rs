@@ -49,7 +49,7 @@ impl Raft {
 /// Updates the stored limit from time to time while this server leads.
 pub(super) async fn run(raft: Raft) {
     let mut retry = Retry::new(&raft.inner.world, "update of the servers' memory", limits::PROFILE_RETRY);
-    while raft.memory_limit().0.is_some() {
+    while raft.memory_limit().0.is_some() && !raft.is_read_only() {
         let is_stored = raft.view().state.server_memory().is_some();
         raft.inner.world.sleep(if is_stored { limits::PROFILE_POLL } else { limits::PROFILE_RETRY }).await;
         if raft.leads_in().is_some() && raft.is_writable() {

@@ -72,7 +72,8 @@ async fn publish(service: &EtcdService, settings: Option<&EtcdUpkeepSettings>) {
         if !state.is_current() {
             return [None, None];
         }
-        let history = settings.filter(|_| store.leads()).and_then(|configured| configured.history_change(state));
+        let sets_history = store.leads() && !store.raft().is_read_only();
+        let history = settings.filter(|_| sets_history).and_then(|configured| configured.history_change(state));
         [history, service.has_moved(state).then(|| EtcdChange::Advertise { server, url: service.url.clone() })]
     };
     let mut retry = Retry::new(&service.world, "update of etcd's settings", ETCD_UPKEEP);

@@ -267,6 +267,7 @@ async fn start_agent(
         tokens: context.tokens.clone(),
         node,
         server: *server,
+        is_read_only: context.backend.store().is_some_and(|store| store.raft().is_read_only()),
         gossip,
         dir: config.data_dir.as_ref().map(|dir| dir.join("agent")),
         defined: defined(config, protection.for_checks(config).await?),

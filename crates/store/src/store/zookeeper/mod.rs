@@ -162,6 +162,7 @@ pub async fn reap(store: Store, interval: Duration) {
         store.world().sleep(interval).await;
         // One entry may not delete all that is due, so repeat while it reports more.
         while let Some(term) = raft.leads_in()
+            && !raft.is_read_only()
             && raft.log_time(term).is_some_and(|now| raft.view().state.zookeeper().is_reapable(now))
         {
             match raft
