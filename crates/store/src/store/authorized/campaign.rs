@@ -22,9 +22,13 @@ use crate::state::campaign::{self, Campaign, CampaignInstance, CampaignTerms};
 use crate::state::refusal::Refusal;
 use crate::state::{Command, CommandReply, Key, Session, SessionQuota, State, WatchSubject};
 use crate::store::{LiveSession, ReadOptions, WatchScope, WriteError};
+use crate::world::Instant;
 
 /// A waiter's request blocks for this part of its TTL, so that the next one renews it in time.
 const WAITS_PER_TTL: u32 = 3;
+/// Waits end on a multiple of this time, so that one wake-up of a server handles many waiters and their next requests.
+/// A longer one would make bursts that delay other clients.
+const WAIT_TICK: Duration = Duration::from_millis(100);
 /// The name of every candidate's session. It does not have the key, which a reader of sessions may not see.
 const SESSION_NAME: &str = "candidate";
 
@@ -62,6 +66,12 @@ pub enum CampaignOutcome<Busy> {
 fn session_of(lock: &Key, candidate: &Secret) -> Uuid {
     let hash = Sha256::new().chain_update(Sha256::digest(&candidate.0)).chain_update(lock.as_bytes()).finalize();
     uuid::Builder::from_random_bytes(std::array::from_fn(|at| hash[at])).into_uuid()
+}
+
+/// When a wait ends: on its last [`WAIT_TICK`], unless that would take more than half of it.
+fn end_of_wait(now: Instant, longest: Duration) -> Instant {
+    let Instant(latest) = now + longest;
+    Instant(latest - latest % WAIT_TICK.as_nanos() as u64).max(now + longest / 2)
 }
 
 fn fence_of(state: &State, lock: &Key, session: Uuid) -> Option<u64> {
@@ -107,6 +117,8 @@ impl AuthorizedWriter<'_> {
             return Err(WriteError::Refused(Refusal::CampaignChanged));
         }
 
+        let held_before = store.read_local(|state| fence_of(state, lock, session));
+
         // Renew before all else. The lease counts from here, whenever the lock is granted.
         let renewed = match request.candidate.0.is_empty() {
             true => None,
@@ -117,6 +129,13 @@ impl AuthorizedWriter<'_> {
         };
         if row.session.ttl != request.ttl {
             return Err(WriteError::Refused(Refusal::CampaignChanged));
+        }
+
+        // Whatever ends a candidate's hold also ends its renewals. So this one has confirmed a hold that began before it.
+        if let Some(fence) = held_before
+            && store.read_local(|state| is_campaigning(state, session, &terms))
+        {
+            return Ok(CampaignOutcome::Leads { fence, lease });
         }
 
         // Join the queue, unless this is a routine request. A server that lags only writes a needless entry.
@@ -233,6 +252,7 @@ impl AuthorizedWriter<'_> {
         let store = self.store.unchecked();
         // Every grant changes the key. A wait for the queue itself would wake all waiters whenever one joins.
         let wait = store.inner.watch.wait(WatchScope::Key(WatchSubject::Kv, lock.clone()))?;
+        let end = end_of_wait(store.world().clock.now(), longest);
         let leaves_queue = async {
             while store.read_local(|state| state.queues().position_of(lock, session).is_some()) {
                 wait.changed().await;
@@ -240,7 +260,8 @@ impl AuthorizedWriter<'_> {
         };
         tokio::select! {
             biased;
-            _ = store.world().timeout(longest, leaves_queue) => Ok(()),
+            () = leaves_queue => Ok(()),
+            () = store.world().clock.sleep_until(end) => Ok(()),
             () = store.raft().stale() => {
                 Err(Error::Retry("this server lags, and cannot see the lock pass on: repeat the request".into()))
             }
