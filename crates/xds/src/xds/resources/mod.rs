@@ -1,0 +1,89 @@
+//! Turns the catalog and the config entries into the resources of xDS.
+//!
+//! It reads nothing itself, and keeps nothing between calls. Start with [`build`]: the caller reads the inputs that the
+//! result names, and calls it again whenever one of them arrives or changes.
+
+mod input;
+
+use std::collections::BTreeSet;
+
+pub use self::input::{Input, Inputs, Known};
+use super::messages::Any;
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Client {
+    /// A gRPC library. All of them get the same resource for the same name and inputs.
+    Grpc,
+    /// Envoy, as the proxy that the agent has registered under this id.
+    Sidecar(String),
+}
+
+/// In the order in which a client must get changes, so that nothing names what it does not have yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ResourceType {
+    Secret,
+    Cluster,
+    /// Envoy uses a changed cluster only after it has received its endpoints again, even if they are the same.
+    Endpoints,
+    Listener,
+    Routes,
+}
+
+impl ResourceType {
+    pub const ALL: [ResourceType; 5] = [Self::Secret, Self::Cluster, Self::Endpoints, Self::Listener, Self::Routes];
+
+    pub fn type_url(self) -> &'static str {
+        match self {
+            Self::Secret => "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
+            Self::Cluster => "type.googleapis.com/envoy.config.cluster.v3.Cluster",
+            Self::Endpoints => "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
+            Self::Listener => "type.googleapis.com/envoy.config.listener.v3.Listener",
+            Self::Routes => "type.googleapis.com/envoy.config.route.v3.RouteConfiguration",
+        }
+    }
+
+    pub fn from_type_url(type_url: &str) -> Option<ResourceType> {
+        Self::ALL.into_iter().find(|kind| kind.type_url() == type_url)
+    }
+
+    /// Whether each response must have all resources, because the client deletes those that it lacks. Only these types
+    /// have wildcard subscriptions.
+    pub fn is_complete(self) -> bool {
+        matches!(self, Self::Cluster | Self::Listener)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Built<T> {
+    pub outcome: Outcome<T>,
+    /// The inputs that the outcome depends on, also those that are not known yet. Even a ready outcome can name unknown
+    /// ones, such as the instances of a failover.
+    pub used: BTreeSet<Input>,
+    /// What is left out or fails closed, and why, for the operator.
+    pub warnings: BTreeSet<String>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Outcome<T> {
+    Ready(T),
+    /// It does not exist for this client.
+    Absent,
+    /// Some of the used inputs are not known yet. The client must keep what it has.
+    Pending,
+}
+
+/// One resource, encoded. The same arguments give the same bytes.
+pub fn build(_client: &Client, _kind: ResourceType, _name: &str, _inputs: &Inputs) -> Built<Any> {
+    Built { outcome: Outcome::Pending, used: BTreeSet::new(), warnings: BTreeSet::new() }
+}
+
+/// The names that a wildcard subscription stands for. It is never [`Outcome::Absent`], and a gRPC client has none.
+pub fn wildcard(_client: &Client, _kind: ResourceType, _inputs: &Inputs) -> Built<Vec<String>> {
+    Built { outcome: Outcome::Pending, used: BTreeSet::new(), warnings: BTreeSet::new() }
+}
+
+/// The responses that make a sidecar deny all. Without listeners it accepts no connection, and without clusters it
+/// forwards no further request of an open one.
+pub fn deny_all() -> [(ResourceType, Vec<Any>); 2] {
+    [(ResourceType::Listener, Vec::new()), (ResourceType::Cluster, Vec::new())]
+}
