@@ -422,7 +422,7 @@ mod tests {
 
     use super::*;
     use crate::etcd::messages::{PutResponse, ResponseHeader};
-    use crate::etcd::transport::frame;
+    use crate::serve::grpc::frame;
 
     /// Compares the chunks of a head and its lists with the whole message.
     async fn assert_same<M: ChunkedMessage + Clone + Default>(whole: &M, head: &M, lists: &[Vec<RepeatedElement>]) {

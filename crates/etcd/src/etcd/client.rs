@@ -20,12 +20,12 @@ use tokio::sync::mpsc;
 use super::messages::{
     AuthenticateRequest, AuthenticateResponse, Empty, WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use super::transport::{GRPC, GRPC_MESSAGE, GRPC_STATUS, PREFIX, frame};
 use crate::client::address::Address;
 use crate::error::{Error, Result};
 use crate::forward::HyperExecutor;
 use crate::limits;
 use crate::serve::dial::dial;
+use crate::serve::grpc::{GRPC, GRPC_MESSAGE, GRPC_STATUS, MessagePrefix, PREFIX, frame};
 use crate::tls;
 use crate::world::World;
 
@@ -166,8 +166,7 @@ impl EtcdClientWatch {
 
     async fn read(&mut self) -> Result<WatchResponse, BoxedError> {
         loop {
-            if let Some([_, length @ ..]) = self.buffer.first_chunk::<PREFIX>() {
-                let length = u32::from_be_bytes(*length) as usize;
+            if let Some(MessagePrefix { length, .. }) = MessagePrefix::read(&self.buffer) {
                 if length > limits::ETCD_ANSWER {
                     return Err("its message is too large".into());
                 }

@@ -14,12 +14,13 @@ use serde_json::Value;
 
 use super::EtcdCall;
 use super::status::{self, GrpcCode, GrpcStatus};
-use super::transport::{EtcdMessage, PREFIX, WireFormat};
+use super::transport::{EtcdMessage, WireFormat};
 use crate::api::decode;
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
 use crate::limits::KIB;
 use crate::serve::body::refuse as refuse_body;
+use crate::serve::grpc::{MessagePrefix, PREFIX, put_prefix};
 use crate::world::Instant;
 
 /// Memory charged for each comparison or operation of a transaction, including its copies and its result.
@@ -45,19 +46,11 @@ pub(super) struct RequestStream {
     decoded: BudgetPermit,
 }
 
-/// What gRPC sends before each message.
-struct MessagePrefix {
-    is_compressed: bool,
-    length: usize,
-}
-
-impl MessagePrefix {
-    /// The bytes to reserve for the message. It gets only one permit, and its unpacked length is at its end. So a large
-    /// compressed message reserves the most that it may unpack to.
-    fn buffer_size(&self) -> usize {
-        let framed = PREFIX + self.length;
-        if self.is_compressed && framed > limits::SMALL_REQUEST { framed + limits::MAX_ETCD_REQUEST } else { framed }
-    }
+/// The bytes to reserve for a message. It gets only one permit, and its unpacked length is at its end. So a large
+/// compressed message reserves the most that it may unpack to.
+fn buffer_size(prefix: &MessagePrefix) -> usize {
+    let framed = PREFIX + prefix.length;
+    if prefix.is_compressed && framed > limits::SMALL_REQUEST { framed + limits::MAX_ETCD_REQUEST } else { framed }
 }
 
 const TOO_LATE: GrpcStatus = GrpcStatus::fixed(GrpcCode::DeadlineExceeded, "the request has not arrived in time");
@@ -114,7 +107,7 @@ impl RequestStream {
         // Receive until the buffer begins with a whole message, and unpack that.
         let length = loop {
             if let Some(prefix) = self.read_prefix()? {
-                self.admit(call, prefix.buffer_size()).await?;
+                self.admit(call, buffer_size(&prefix)).await?;
                 if self.buffer.len() >= PREFIX + prefix.length {
                     if prefix.is_compressed {
                         break Box::pin(self.unpack(call, prefix.length)).await?;
@@ -141,16 +134,14 @@ impl RequestStream {
 
     /// Reads and checks the prefix of the first message in the buffer. `None` if it has not arrived yet.
     fn read_prefix(&self) -> Result<Option<MessagePrefix>, GrpcStatus> {
-        let Some(&[compression, a, b, c, d]) = self.buffer.first_chunk() else { return Ok(None) };
-        let is_compressed = compression != 0;
-        let length = u32::from_be_bytes([a, b, c, d]) as usize;
-        if is_compressed && !self.is_gzip {
+        let Some(prefix) = MessagePrefix::read(&self.buffer) else { return Ok(None) };
+        if prefix.is_compressed && !self.is_gzip {
             return Err(NOT_GZIP);
         }
-        if length > limits::MAX_ETCD_REQUEST {
+        if prefix.length > limits::MAX_ETCD_REQUEST {
             return Err(status::TOO_LARGE);
         }
-        Ok(Some(MessagePrefix { is_compressed, length }))
+        Ok(Some(prefix))
     }
 
     /// Replaces the first message of the buffer by what it unpacks to, and returns that length.
@@ -160,8 +151,7 @@ impl RequestStream {
         let (message, rest) = self.buffer[PREFIX..].split_at(packed);
         let mut buffer = BytesMut::with_capacity(PREFIX + length + rest.len());
         // The prefix of an uncompressed message, and then room for its bytes.
-        buffer.put_u8(0);
-        buffer.put_u32(length as u32);
+        put_prefix(&mut buffer, length);
         buffer.put_bytes(0, length);
         gunzip(message, &mut buffer[PREFIX..])?;
         buffer.put_slice(rest);

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::requests::{self, DecodedSize, RequestStream};
 use super::status::{self, GrpcCode, GrpcStatus};
-use super::transport::{GRPC, WireFormat};
+use super::transport::WireFormat;
 use super::{
     EtcdCall, EtcdService, auth, chunked, cluster, election, health, kv, lease, lock, maintenance, metrics,
     range_stream, watch,
@@ -285,7 +285,7 @@ impl RequestHandler for EtcdRouter {
         }
 
         // Find the route. Each call is a POST, and anything else is a page such as `/version`, or an error.
-        let is_grpc = head.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()));
+        let is_grpc = crate::serve::grpc::is_grpc(&head.headers);
         let format = if is_grpc { WireFormat::Grpc } else { WireFormat::Json };
         let route_index = if head.method == Method::POST { find(format, head.uri.path()) } else { None };
         let Some(route_index) = route_index else {

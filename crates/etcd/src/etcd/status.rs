@@ -7,27 +7,11 @@ use http::StatusCode;
 use crate::acl::PermissionDenied;
 use crate::error::Error;
 use crate::limits;
+pub(super) use crate::serve::grpc::GrpcCode;
 use crate::state::etcd::{EtcdRefusal, InvalidTxn};
 use crate::state::{refusal, users};
 use crate::store::etcd::EtcdError;
 use crate::store::{AccessError, WriteError};
-
-/// The codes of gRPC that are used here.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum GrpcCode {
-    Unknown = 2,
-    InvalidArgument = 3,
-    DeadlineExceeded = 4,
-    NotFound = 5,
-    PermissionDenied = 7,
-    ResourceExhausted = 8,
-    FailedPrecondition = 9,
-    OutOfRange = 11,
-    Unimplemented = 12,
-    Internal = 13,
-    Unavailable = 14,
-    Unauthenticated = 16,
-}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct GrpcStatus {

@@ -1,20 +1,19 @@
 //! Writes responses, as gRPC or as JSON. Handlers see only messages.
 //!
-//! gRPC puts five bytes before each message, and the status into trailers. The gateway has one JSON document for each
-//! message, and wraps those of a stream in `{"result": …}`.
+//! `serve/grpc.rs` has the framing of gRPC. The gateway has one JSON document for each message, and wraps those of a
+//! stream in `{"result": …}`.
 
 use std::convert::Infallible;
 
 use axum::body::Body;
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt, TryStreamExt};
 use http::header::{CONNECTION, CONTENT_TYPE};
-use http::{HeaderMap, HeaderName, HeaderValue, Response};
+use http::{HeaderMap, HeaderValue, Response};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde_json::json;
 
 use super::json::GatewayJson;
@@ -25,16 +24,12 @@ use crate::error::Error;
 use crate::limits;
 use crate::limits::MIB;
 use crate::serve::body::with_whole_permit;
+use crate::serve::grpc::{self, GRPC, frame};
 use crate::serve::view;
 
 /// A response above this size is encoded on another thread.
 const ETCD_LONG_RESPONSE: usize = 2 * MIB;
 
-pub(super) const GRPC: &str = "application/grpc";
-pub(super) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
-pub(super) const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
-/// A flag for compression, and the length.
-pub(super) const PREFIX: usize = 5;
 pub(super) const TOO_LONG: GrpcStatus =
     GrpcStatus::fixed(GrpcCode::ResourceExhausted, "the answer is larger than 2 GiB: read it with a limit");
 
@@ -45,15 +40,6 @@ impl<M: prost::Message + GatewayJson + 'static> EtcdMessage for M {}
 pub(super) enum WireFormat {
     Grpc,
     Json,
-}
-
-/// A message as gRPC sends it.
-pub(super) fn frame(message: &impl prost::Message, length: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(PREFIX + length);
-    bytes.put_u8(0);
-    bytes.put_u32(length as u32);
-    message.encode_raw(&mut bytes);
-    bytes
 }
 
 /// The response of a call, and its permit if the handler has needed that to make it.
@@ -350,14 +336,5 @@ fn body(frames: impl Stream<Item = Frame<Bytes>> + Send + 'static) -> Body {
 
 /// `None` is success.
 fn trailers(status: Option<&GrpcStatus>) -> HeaderMap {
-    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
-    let mut trailers = HeaderMap::with_capacity(1);
-    let Some(GrpcStatus { code, message, .. }) = status else {
-        trailers.insert(GRPC_STATUS, HeaderValue::from_static("0"));
-        return trailers;
-    };
-    trailers.insert(GRPC_STATUS, (*code as u16).into());
-    let message = HeaderValue::try_from(utf8_percent_encode(message, ESCAPED).to_string());
-    trailers.extend(message.ok().map(|message| (GRPC_MESSAGE, message)));
-    trailers
+    grpc::trailers(status.map(|status| (status.code, &*status.message)))
 }

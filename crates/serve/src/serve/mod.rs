@@ -11,6 +11,7 @@ pub mod certificates;
 mod connection;
 mod cork;
 pub mod dial;
+pub mod grpc;
 mod http2;
 mod idle_deadline;
 mod implicit_token;
