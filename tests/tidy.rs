@@ -60,12 +60,13 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("crates/consul", &["limits", "dns", "http"]),
     ("crates/etcd", &["limits", "etcd"]),
     ("crates/zookeeper", &["limits", "zookeeper"]),
+    ("crates/xds", &["limits", "xds"]),
     ("crates/node", &["limits", "enrollment", "fork", "node"]),
     (".", &["allocator", "limits", "proxy", "cli", "main"]),
 ];
 
 /// The crates that serve clients.
-const PROTOCOLS: [&str; 3] = ["consul", "etcd", "zookeeper"];
+const PROTOCOLS: [&str; 4] = ["consul", "etcd", "zookeeper", "xds"];
 
 /// The folders with the sources of the product.
 const PRODUCT: [&str; 2] = ["src", "crates"];

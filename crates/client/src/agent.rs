@@ -7,6 +7,7 @@ use serde::Deserialize;
 use super::http::Http;
 use super::path::Path;
 use crate::api::agent::Member;
+use crate::api::xds::{XdsAddresses, XdsClient};
 use crate::error::Result;
 
 /// Metrics by section and name.
@@ -61,6 +62,22 @@ impl Http {
     pub async fn stats(&self) -> Result<Stats> {
         let agent: AgentSelf = self.get_json("/v1/agent/self").await?;
         Ok(agent.stats)
+    }
+
+    /// The gRPC clients and sidecars that follow this agent's discovery service.
+    ///
+    /// # Errors
+    /// As [`Http::leader`].
+    pub async fn xds_clients(&self) -> Result<Vec<XdsClient>> {
+        self.get_json("/v1/agent/xds").await
+    }
+
+    /// Where this agent serves its discovery service. It needs no permission.
+    ///
+    /// # Errors
+    /// As [`Http::leader`].
+    pub async fn xds_addresses(&self) -> Result<XdsAddresses> {
+        self.get_json("/v1/agent/xds/addresses").await
     }
 
     /// The version and the datacenter of the agent.

@@ -30,5 +30,6 @@ pub use {
     quorate_storage::storage,
     quorate_store::store,
     quorate_world::{tls, world},
+    quorate_xds::xds,
     quorate_zookeeper::zookeeper,
 };

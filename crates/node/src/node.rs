@@ -21,6 +21,7 @@ mod recovery;
 mod server;
 mod service;
 mod settings;
+mod unapplied;
 mod unsafe_settings;
 mod wan;
 
@@ -477,6 +478,16 @@ impl Node {
     /// The addresses for DNS.
     pub fn dns_addrs(&self) -> &[SocketAddr] {
         self.addrs("dns")
+    }
+
+    /// The addresses for xDS without TLS.
+    pub fn grpc_addrs(&self) -> &[SocketAddr] {
+        self.addrs("grpc")
+    }
+
+    /// The addresses for xDS with TLS.
+    pub fn grpc_tls_addrs(&self) -> &[SocketAddr] {
+        self.addrs("grpc_tls")
     }
 
     /// The addresses for ZooKeeper's protocol.

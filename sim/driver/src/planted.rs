@@ -36,7 +36,7 @@ pub const NO_BUG: &str = "(none)";
 pub const SWITCH: &str = "SIM_PLANTED";
 /// The switch is a module of the lowest crate, and `crate::planted` in all others.
 const IMPORT: &str = "pub use quorate_base::planted;\n";
-const CRATES: [&str; 16] = [
+const CRATES: [&str; 17] = [
     "crates/world",
     "crates/api",
     "crates/client",
@@ -51,6 +51,7 @@ const CRATES: [&str; 16] = [
     "crates/consul",
     "crates/etcd",
     "crates/zookeeper",
+    "crates/xds",
     "crates/node",
     ".",
 ];

@@ -31,6 +31,11 @@ pub fn banner(config: &Config, node: &Node) -> String {
         let tls = zookeeper.tls_port.map_or(zookeeper.tls.is_some().to_string(), |port| format!("at port {port}"));
         row("ZooKeeper", format_args!("{} (TLS: {tls})", list(node.zookeeper_addrs())));
     }
+    for (name, addrs) in [("xDS", node.grpc_addrs()), ("xDS with TLS", node.grpc_tls_addrs())] {
+        if !addrs.is_empty() {
+            row(name, format_args!("{}", list(addrs)));
+        }
+    }
     for path in config.sockets.http.iter().chain(&config.sockets.https) {
         row("Unix socket", format_args!("{}", path.display()));
     }

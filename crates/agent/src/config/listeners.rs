@@ -28,10 +28,10 @@ struct UnixSocketsSection {
     mode: String,
 }
 
-/// The value of `addresses.http` or `addresses.https`.
-struct ListenTargets {
-    addresses: Vec<IpAddr>,
-    sockets: Vec<PathBuf>,
+/// The value of a key such as `addresses.http`.
+pub(super) struct ListenTargets {
+    pub addresses: Vec<IpAddr>,
+    pub sockets: Vec<PathBuf>,
 }
 
 /// Reads `addresses` and `unix_sockets`.
@@ -45,7 +45,7 @@ pub(super) fn read(read: &SettingReader, ports: &Ports) -> Result<(Addresses, So
 }
 
 /// Splits a key into IP addresses and Unix sockets. As in Consul, a port that is off turns its sockets off, too.
-fn read_targets(read: &SettingReader, key: &str, port: Option<u16>) -> Result<ListenTargets> {
+pub(super) fn read_targets(read: &SettingReader, key: &str, port: Option<u16>) -> Result<ListenTargets> {
     let words = read.parsed(key, |text| address::words(text, read.net))?.unwrap_or_default();
     let mut targets = ListenTargets { addresses: Vec::new(), sockets: Vec::new() };
     for word in &words {
@@ -59,7 +59,7 @@ fn read_targets(read: &SettingReader, key: &str, port: Option<u16>) -> Result<Li
 }
 
 /// Reads `unix_sockets`. An empty value counts as unset.
-fn read_socket_owner(read: &SettingReader) -> Result<SocketOwner> {
+pub(super) fn read_socket_owner(read: &SettingReader) -> Result<SocketOwner> {
     const KEY: &str = "unix_sockets";
     let written = read.value(KEY).cloned().unwrap_or_default();
     let section: Option<UnixSocketsSection> =
@@ -91,7 +91,7 @@ impl Config {
         Ok(())
     }
 
-    /// Each address that the node listens on at its start, with its name in `ports`.
+    /// Each address that the node needs for its start, with its name in `ports`.
     fn listeners(&self) -> Vec<(&'static str, SocketAddr)> {
         let for_clients = [
             ("http", self.http_addrs()),

@@ -21,6 +21,7 @@ pub mod enrollment;
 mod etcd;
 mod files;
 mod gossip;
+mod grpc;
 pub mod keys;
 mod listeners;
 pub mod load;
@@ -64,6 +65,7 @@ pub use dns::{Dns, DnsCache, RecursorStrategy, Soa};
 #[doc(hidden)]
 pub use enrollment::{HostIdentity, JoinToken, Managed};
 pub use etcd::Etcd;
+pub use grpc::{Grpc, GrpcListener};
 pub use listeners::Sockets;
 pub use mesh::Mesh;
 pub use resolved::{

@@ -90,6 +90,9 @@ pub struct Config {
     /// ZooKeeper's protocol, if it is on.
     #[doc(hidden)]
     pub zookeeper: Option<super::ZooKeeper>,
+    /// The ports of the discovery service (xDS).
+    #[doc(hidden)]
+    pub grpc: super::Grpc,
     pub tls: Tls,
     /// The settings of DNS.
     pub dns: Dns,

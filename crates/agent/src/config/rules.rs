@@ -81,6 +81,7 @@ pub fn config(merged: &MergedLayers, dev: bool, net: &dyn Network, mut warnings:
         backup: super::backup::read(&read, server, data_dir.as_deref())?,
         etcd: super::etcd::read(&read, server, &mut warnings)?,
         zookeeper: super::zookeeper::read(&read, server, &mut warnings)?,
+        grpc: super::grpc::read(&read, &ports),
         data_dir,
         server,
         bootstrap,
@@ -377,14 +378,6 @@ fn cluster_size_warning(expect: u32) -> Option<String> {
 }
 
 fn ports(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Ports> {
-    let mut unserved = |key, what| -> Result<Option<u16>> {
-        let port = read.port(key, None)?;
-        if port.is_some() {
-            warnings.push(format!("{} has no effect: {what} is not served yet", read.source_of(key)));
-        }
-        Ok(port)
-    };
-    let (grpc, grpc_tls) = (unserved("ports.grpc", "gRPC")?, unserved("ports.grpc_tls", "gRPC")?);
     // As in Consul, an agent without a certificate starts. It does not listen for HTTPS.
     let certified = ["tls.https.cert_file", "tls.defaults.cert_file"].iter().any(|key| read.text(key).is_some())
         || (read.flag("auto_encrypt.tls", false) && !read.flag("server", false));
@@ -397,8 +390,8 @@ fn ports(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Ports> {
     }
     Ok(Ports {
         https: https.filter(|_| certified),
-        grpc,
-        grpc_tls,
+        grpc: read.port("ports.grpc", None)?,
+        grpc_tls: read.port("ports.grpc_tls", None)?,
         http: read.port("ports.http", Some(HTTP_PORT))?,
         dns: read.port("ports.dns", Some(8600))?,
         serf_lan: read.port("ports.serf_lan", Some(8301))?,

@@ -307,13 +307,13 @@ fn keys_without_effect_are_told_once_with_a_sentence() {
     for (key, part) in [
         ("ui_dir", "\"ui_dir\" is called ui_config.dir now"),
         ("ports.rpc", "\"ports.rpc\" has no effect: old key, replaced by ports.http"),
-        ("xds", "\"xds\" has no effect: the service mesh has no Envoy"),
+        ("xds", "\"xds\" has no effect: updates are not rationed"),
         ("version", "/b.json: \"version\" has no effect"),
-        ("ports.grpc", "/a.json: ports.grpc has no effect: gRPC is not served yet"),
     ] {
         assert_eq!(warnings.matches(part).count(), 1, "{key}: {warnings}");
     }
     for silent in [
+        "ports.grpc",
         "raft_protocol",
         "connect",
         "enable_syslog",

@@ -10,6 +10,7 @@ mod enforcement;
 mod primary_tokens;
 pub mod remote_permissions;
 mod token_cache;
+mod xds;
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -21,6 +22,7 @@ use tokio::sync::watch;
 pub use self::audit::AuditedRequest;
 use self::enforcement::AclEnforcement;
 use self::token_cache::TokenCache;
+pub use self::xds::XdsRegistry;
 use crate::acl::{AccessControl, AgentTokenPurpose, DownPolicy};
 use crate::budget::ClientBudgets;
 use crate::error::{Error, Result};
@@ -69,6 +71,7 @@ pub struct ProtocolContext {
     pub tokens: Arc<AgentTokenStore>,
     pub budgets: Arc<ClientBudgets>,
     pub metrics: MetricsRegistry,
+    pub xds: XdsRegistry,
     /// The name and the datacenter of this node, which its callers share.
     pub names: (Arc<str>, Arc<str>),
     audit: Option<AuditLogger>,
@@ -111,6 +114,7 @@ impl ProtocolContext {
             budgets: ClientBudgets::new(&world),
             relay: backend.store().map(|store| LaggingServerRelay::new(&world, store)),
             metrics: MetricsRegistry::default(),
+            xds: XdsRegistry::default(),
             names: (identity.name.as_str().into(), identity.datacenter.as_str().into()),
             token_cache: TokenCache::new(&world, (token_ttl, down_policy), access.async_cache),
             world,

@@ -39,6 +39,9 @@ pub struct AgentSelf<'a> {
     /// Statistics for people, by section and name.
     pub stats: BTreeMap<&'static str, BTreeMap<&'static str, String>>,
     pub meta: BTreeMap<&'static str, &'a str>,
+    /// Only if sidecars work at this agent: a port for gRPC listens, and the service mesh is on.
+    #[serde(rename = "xDS", skip_serializing_if = "Option::is_none")]
+    pub xds: Option<super::xds::XdsSupport>,
 }
 
 #[derive(Debug, Serialize)]

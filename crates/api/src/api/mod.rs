@@ -38,6 +38,8 @@ pub mod metrics;
 pub mod operator;
 pub mod phrase;
 pub mod problem;
+#[doc(hidden)]
+pub mod proxy_config;
 pub mod query;
 pub mod register;
 #[doc(hidden)]
@@ -51,7 +53,10 @@ pub mod successor;
 pub mod summary;
 pub mod time;
 pub mod txn;
+#[doc(hidden)]
+pub mod unapplied;
 pub mod weak;
+pub mod xds;
 pub mod zookeeper;
 
 /// Consul's clients try again if the text of a 500 has these words. It means that there is no leader, or that it cannot be

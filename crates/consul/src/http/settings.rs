@@ -75,6 +75,7 @@ pub struct HttpSettings {
     /// Whether this server bootstraps a cluster alone.
     pub bootstrap: bool,
     pub mesh: Mesh,
+    pub grpc: crate::config::Grpc,
     /// `translate_wan_addrs`
     pub translate: bool,
     /// The primary datacenter, if it is another one.
@@ -135,6 +136,7 @@ impl HttpSettings {
             node_meta: config.node_meta.clone(),
             bootstrap: config.bootstrap,
             mesh: config.mesh.clone(),
+            grpc: config.grpc.clone(),
             translate: config.wan.translate,
             primary: config.other_primary.clone(),
         }

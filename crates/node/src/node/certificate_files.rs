@@ -34,7 +34,8 @@ pub(super) struct CertificateFiles {
 pub(super) fn of_protocols(config: &Config) -> Vec<(&'static str, &Certificates)> {
     let etcd = config.etcd.as_ref().and_then(|etcd| Some(("etcd", etcd.tls.as_ref()?)));
     let zookeeper = config.zookeeper.as_ref().and_then(|zookeeper| Some(("zookeeper", zookeeper.tls.as_ref()?)));
-    etcd.into_iter().chain(zookeeper).collect()
+    let grpc = config.grpc.certificates().map(|certificates| ("grpc_tls", certificates));
+    etcd.into_iter().chain(zookeeper).chain(grpc).collect()
 }
 
 impl CertificateFiles {

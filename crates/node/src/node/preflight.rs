@@ -44,7 +44,9 @@ pub fn is_mistake<'a>(world: &'a World, config: &'a Config, error: &'a Error) ->
 async fn unusable_certificates(world: &World, config: &Config) -> Vec<Error> {
     let mut errors = Vec::from_iter(protection::check(world, config).await.err());
     let mut all = vec![config.tls.internal_rpc.files(), config.tls.https.files()];
-    all.extend(certificate_files::of_protocols(config).into_iter().map(|(_, certificates)| certificates.files()));
+    // An agent starts without the certificates of its port for gRPC.
+    let needed = certificate_files::of_protocols(config).into_iter().filter(|(port, _)| *port != "grpc_tls");
+    all.extend(needed.map(|(_, certificates)| certificates.files()));
     for files in all {
         let error = files.read(world).await.err().filter(|error| !errors.contains(error));
         errors.extend(error);

@@ -218,6 +218,10 @@ impl ReloadedCertificates {
         for port in [etcd, config.zookeeper.as_ref().and_then(|it| it.tls.as_ref())].into_iter().flatten() {
             expiries.read(machine, &port.files()).await?;
         }
+        if let Some(grpc) = config.grpc.certificates() {
+            // A file that cannot be read only keeps that port closed, which is a problem of its own.
+            drop(expiries.read(machine, &grpc.files()).await);
+        }
         if serves_https {
             let wanted = &config.tls.https;
             let mut certificates = wanted.files().read(machine).await?;

@@ -36,7 +36,7 @@ use crate::telemetry::metrics;
 use crate::tokens::{AgentTokenStore, TOKENS};
 use crate::wan::Wan;
 use crate::world::{Lock, Pool, World};
-use crate::{backup, dns, etcd, fork, http, limits, zookeeper};
+use crate::{backup, dns, etcd, fork, http, limits, xds, zookeeper};
 
 /// A node that takes part in its cluster, and serves no client yet.
 pub(super) struct JoinedNode {
@@ -131,6 +131,7 @@ pub(super) async fn start(
     let mut protocols: Vec<Box<dyn ProtocolServer>> = vec![Box::new(dns)];
     protocols.extend(Box::pin(etcd::start(ports, config)).await?);
     protocols.extend(Box::pin(zookeeper::start(ports, config, worker_threads(world, config))).await?);
+    let xds_port = xds::reserve(ports, config);
     // The HTTP API comes last, because it takes the open files that are left. The node itself is one of its clients.
     let (request_sender, requests) = mpsc::channel(1);
     let background = if config.server { Some(pool(world, config, Pool::Background)?) } else { None };
@@ -173,7 +174,10 @@ pub(super) async fn start(
         .zip(gossip.clone())
         .map(|(host, gossip)| spawn(world, host.run(gossip, protection.keyring.clone(), context.clone()).boxed()));
 
-    // Watches and remote commands use the HTTP API within the process.
+    // xDS, watches and remote commands use the HTTP API within the process.
+    if let Some(port) = xds_port {
+        protocols.push(Box::pin(xds::start(port, context.clone(), config, http.in_process_for_clients(world))).await);
+    }
     let (local_client, server_end) = http.in_process(world);
     protocols.push(Box::new(http));
     let watches = AgentWatches::through(world, Some((local_client.clone(), server_end.clone())));

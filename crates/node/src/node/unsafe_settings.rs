@@ -7,6 +7,9 @@ use std::net::SocketAddr;
 use crate::config::{Certificates, Config};
 use crate::state::AclMode;
 
+const AUTHENTICATE: &str =
+    "set acl.enabled with acl.default_policy = \"deny\", or require certificates (verify_incoming)";
+
 /// A port for clients that other hosts can reach.
 pub(super) struct ExposedPort {
     addr: SocketAddr,
@@ -32,13 +35,23 @@ impl ExposedPort {
     pub fn check(&self, needs_password: bool) -> Result<(), String> {
         let addr = self.addr;
         if !self.authenticates && !needs_password {
-            let cure = "set acl.enabled with acl.default_policy = \"deny\", or require certificates (verify_incoming)";
-            Err(format!("whoever reaches {addr} can read and change data without a token: {cure}"))
+            Err(format!("whoever reaches {addr} can read and change data without a token: {AUTHENTICATE}"))
         } else if !self.has_tls {
             Err(format!("tokens and data reach {addr} unencrypted: use TLS, or listen on loopback"))
         } else {
             Ok(())
         }
+    }
+
+    /// The same for a port of xDS, which changes no data.
+    fn check_grpc(&self) -> Result<(), String> {
+        if self.authenticates {
+            return self.check(false);
+        }
+        Err(format!(
+            "whoever reaches {} can get the private keys of sidecars without a token: {AUTHENTICATE}",
+            self.addr
+        ))
     }
 }
 
@@ -58,6 +71,12 @@ pub(super) fn find(config: &Config) -> Vec<(&'static str, String)> {
     let mut findings = Vec::new();
     for (key, addrs, tls) in ports {
         findings.extend(ExposedPort::new(config, addrs, tls).and_then(|port| Some((key, port.check(false).err()?))));
+    }
+    for (key, port) in [("ports.grpc", &config.grpc.plain), ("ports.grpc_tls", &config.grpc.tls)] {
+        if let Some(Ok(port)) = port {
+            let exposed = ExposedPort::new(config, port.addrs.clone(), port.certificates.as_ref());
+            findings.extend(exposed.and_then(|exposed| Some((key, exposed.check_grpc().err()?))));
+        }
     }
     let denies = denies_by_default(config);
     if config.check_rules.remote_scripts && !denies {

@@ -37,6 +37,7 @@ SECTIONS = {
     "etcd's API": "quorate_etcd",
     "etcd's names": "etcd|grpc",
     "ZooKeeper's protocol": "quorate_zookeeper",
+    "xDS": "quorate_xds",
     "The node": "",
 }
 NAME = re.compile(r'"((?:quorate|process|etcd|grpc_server)_\w+)"')

@@ -12,7 +12,8 @@ const fn key(path: &'static str, kind: Kind, fate: Fate) -> Key {
 }
 
 const SUITES: &str = "all offered suites are safe";
-const NO_ENVOY: &str = "the service mesh has no Envoy, gateways or routing";
+const NO_GATEWAYS: &str = "the service mesh has no gateways, exposed paths or localities";
+const NO_PINGS: &str = "the port for gRPC relies on TCP keepalive";
 const NO_CLOUD: &str = "quorate has no hosted service";
 const NO_MIGRATION: &str = "servers of a new version get a vote when they are stable";
 const NO_PARTITIONS: &str = "segments and partitions belong to Consul Enterprise";
@@ -84,8 +85,10 @@ pub(super) static TABLE: &[Key] = &[
     key("addresses.dns", Text, Used),
     // The addresses for etcd's API. Default: `client_addr`
     key("addresses.etcd", Text, Used),
-    key("addresses.grpc", Text, Idle("gRPC is not served")),
-    key("addresses.grpc_tls", Text, Idle("gRPC is not served")),
+    // The addresses for `ports.grpc`; also `unix://PATH`. `client_addr` does not apply. Default: 127.0.0.1
+    key("addresses.grpc", Text, Used),
+    // The addresses for `ports.grpc_tls`; also `unix://PATH`. `client_addr` does not apply. Default: 127.0.0.1
+    key("addresses.grpc_tls", Text, Used),
     // The addresses for HTTP; also `unix://PATH`. Default: `client_addr`
     key("addresses.http", Text, Used),
     // The addresses for HTTPS; also `unix://PATH`. Default: `client_addr`
@@ -384,7 +387,7 @@ pub(super) static TABLE: &[Key] = &[
     key("limits.sessions_per_client", Number, Used),
     // The largest JSON request body, up to 4 MiB. Default: 512 KiB
     key("limits.txn_max_req_len", Number, Used),
-    key("locality", Any, Idle(NO_ENVOY)),
+    key("locality", Any, Idle(NO_GATEWAYS)),
     // The agent also writes its [log](docs/operate/monitoring.md#logs) to this file. A path that ends with `/` names a
     // directory.
     key("log_file", Text, Used),
@@ -415,8 +418,8 @@ pub(super) static TABLE: &[Key] = &[
     // Default: false
     key("performance.lease_reads", Bool, Used),
     key("performance.leave_drain_time", Duration, Moot),
-    key("performance.grpc_keepalive_interval", Duration, Idle("gRPC is not served")),
-    key("performance.grpc_keepalive_timeout", Duration, Idle("gRPC is not served")),
+    key("performance.grpc_keepalive_interval", Duration, Idle(NO_PINGS)),
+    key("performance.grpc_keepalive_timeout", Duration, Idle(NO_PINGS)),
     // A factor from 1 to 10 for heartbeats and election timeouts. Default: 1
     key("performance.raft_multiplier", Number, Used),
     // The [threads](docs/reference/servers.md#threads) that serve clients. Default: processors minus one
@@ -429,18 +432,18 @@ pub(super) static TABLE: &[Key] = &[
     key("ports.dns", Number, Used),
     // [etcd's API](docs/guides/etcd.md). Only for servers. Default: off
     key("ports.etcd", Number, Used),
-    key("ports.expose_max_port", Number, Idle(NO_ENVOY)),
-    key("ports.expose_min_port", Number, Idle(NO_ENVOY)),
-    // Causes a warning: Consul's gRPC is not served. Default: off
+    key("ports.expose_max_port", Number, Idle(NO_GATEWAYS)),
+    key("ports.expose_min_port", Number, Idle(NO_GATEWAYS)),
+    // The discovery service (xDS) for gRPC clients and Envoy, without TLS. Default: off
     key("ports.grpc", Number, Used),
-    // Causes a warning: Consul's gRPC is not served. Default: off
+    // The same with TLS. It needs a certificate. Default: off
     key("ports.grpc_tls", Number, Used),
     // HTTP. Default: 8500
     key("ports.http", Number, Used),
     // [HTTPS](docs/operate/without-join-tokens.md#https). It needs a certificate. Default: off
     key("ports.https", Number, Used),
-    key("ports.proxy_max_port", Number, Idle(NO_ENVOY)),
-    key("ports.proxy_min_port", Number, Idle(NO_ENVOY)),
+    key("ports.proxy_max_port", Number, Idle(NO_GATEWAYS)),
+    key("ports.proxy_min_port", Number, Idle(NO_GATEWAYS)),
     key("ports.rpc", Number, Idle("old key, replaced by ports.http: the command line speaks HTTP")),
     // Gossip. Default: 8301
     key("ports.serf_lan", Number, Used),
@@ -459,8 +462,8 @@ pub(super) static TABLE: &[Key] = &[
     key("ports.zookeeper_tls", Number, Used),
     // The datacenter that owns tokens, policies and config entries. Default: this one
     key("primary_datacenter", Text, Used),
-    key("primary_gateways", Texts, Idle(NO_ENVOY)),
-    key("primary_gateways_interval", Duration, Idle(NO_ENVOY)),
+    key("primary_gateways", Texts, Idle(NO_GATEWAYS)),
+    key("primary_gateways_interval", Duration, Idle(NO_GATEWAYS)),
     key("protocol", Number, Moot),
     key("raft_boltdb", Any, Moot),
     key("raft_logstore", Section, Used),
@@ -580,15 +583,16 @@ pub(super) static TABLE: &[Key] = &[
     key("tls.etcd.key_file", Text, Used),
     key("tls.etcd.tls_min_version", Text, Used),
     key("tls.etcd.verify_incoming", Bool, Used),
+    // Overrides the default for `ports.grpc_tls`. Default: `tls.defaults`
     key("tls.grpc", Section, Used),
-    key("tls.grpc.ca_file", Text, Idle("gRPC is not served")),
-    key("tls.grpc.ca_path", Text, Idle("gRPC is not served")),
-    key("tls.grpc.cert_file", Text, Idle("gRPC is not served")),
-    key("tls.grpc.key_file", Text, Idle("gRPC is not served")),
-    key("tls.grpc.tls_cipher_suites", Text, Idle("gRPC is not served")),
-    key("tls.grpc.tls_min_version", Text, Idle("gRPC is not served")),
-    key("tls.grpc.use_auto_cert", Bool, Idle("gRPC is not served")),
-    key("tls.grpc.verify_incoming", Bool, Idle("gRPC is not served")),
+    key("tls.grpc.ca_file", Text, Used),
+    key("tls.grpc.ca_path", Text, Used),
+    key("tls.grpc.cert_file", Text, Used),
+    key("tls.grpc.key_file", Text, Used),
+    key("tls.grpc.tls_cipher_suites", Text, Idle(SUITES)),
+    key("tls.grpc.tls_min_version", Text, Used),
+    key("tls.grpc.use_auto_cert", Bool, Idle("the port takes its certificate from cert_file and key_file")),
+    key("tls.grpc.verify_incoming", Bool, Used),
     // Overrides the default for HTTPS. Default: `tls.defaults`
     key("tls.https", Section, Used),
     key("tls.https.ca_file", Text, Used),
@@ -649,7 +653,7 @@ pub(super) static TABLE: &[Key] = &[
     key("version", Text, Idle("the program has its own version")),
     // Definitions of [watches](docs/guides/services.md#watch).
     key("watches", Watches, Used),
-    key("xds", Any, Idle(NO_ENVOY)),
+    key("xds", Any, Idle("updates are not rationed: a slow client gets only the newest one")),
     key("zookeeper", Section, Used),
     // Maps the common name of a client certificate to the ACL token that the client gets.
     key("zookeeper.certificate_tokens", Labels, Used),

@@ -1,8 +1,8 @@
-//! Connections to the HTTP server from inside the process, for the agent's watches and remote commands.
+//! Connections to the HTTP server from inside the process, for the agent's watches, remote commands and xDS.
 //!
 //! They need neither a port nor a certificate. Their requests pass all checks, as those of a client on this host
 //! do. They do not count as connections of this address: each watch and each command has one, and
-//! [`limits::WATCHES`] and [`limits::EXECS`] bound those.
+//! [`limits::WATCHES`] and [`limits::EXECS`] bound those. The reads of xDS are charged to the budgets of its clients.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -33,8 +33,16 @@ impl HttpServer {
             Some(SocketAddr::V6(_)) => Ipv6Addr::LOCALHOST.into(),
             _ => Ipv4Addr::LOCALHOST.into(),
         };
-        let router = Arc::downgrade(&self.router);
-        (World { net: Arc::new(InProcessTransport { router, address }), ..world.clone() }, Address::open(HOST, 0))
+        self.in_process_for_clients(world)(address)
+    }
+
+    /// The same for requests on behalf of clients. The function takes the address from which they seem to come.
+    pub fn in_process_for_clients(&self, world: &World) -> Box<dyn Fn(IpAddr) -> (World, Address) + Send + Sync> {
+        let (router, world) = (Arc::downgrade(&self.router), world.clone());
+        Box::new(move |address| {
+            let net = Arc::new(InProcessTransport { router: router.clone(), address });
+            (World { net, ..world.clone() }, Address::open(HOST, 0))
+        })
     }
 }
 

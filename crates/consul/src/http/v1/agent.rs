@@ -10,6 +10,7 @@ use super::members;
 use crate::api::agent::{AgentConfig, AgentSelf, BUILD_DATE, CONSUL_VERSION, DebugConfig, REVISION, Version};
 use crate::api::coordinate::Coord;
 use crate::api::json;
+use crate::api::xds::{ENVOY_VERSIONS, SupportedProxies, XdsAddresses, XdsPorts, XdsSupport};
 use crate::context::DataBackend;
 use crate::gossip::{Gossip, MemberStatus};
 use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
@@ -50,6 +51,26 @@ pub static ROUTES: &[HttpRoute] = &[
     },
     HttpRoute {
         method: Method::GET,
+        path: "/v1/agent/xds",
+        docs: "Lists the gRPC clients and sidecars that follow this agent by xDS, with the updates that they reject.",
+        parameters: &[],
+        body: RequestBodyKind::Nothing,
+        needs: &[Permission::Agent(AccessLevel::Read)],
+        by: ServedBy::Node,
+        handler: Handler::Node(|call, _| boxed(xds_clients(call))),
+    },
+    HttpRoute {
+        method: Method::GET,
+        path: "/v1/agent/xds/addresses",
+        docs: "Lists the addresses at which this agent serves xDS, for the bootstrap file of a client.",
+        parameters: &[],
+        body: RequestBodyKind::Nothing,
+        needs: &[],
+        by: ServedBy::Node,
+        handler: Handler::Node(|call, _| boxed(xds_addresses(call))),
+    },
+    HttpRoute {
+        method: Method::GET,
         path: "/",
         docs: "Redirects to the web UI, or returns the program's name if the UI is off.",
         parameters: &[],
@@ -80,6 +101,7 @@ pub async fn get_self(call: HttpCall) -> HandlerResult {
         member: members::local_member(&call.context).await?,
         stats: stats(&call.context),
         meta: BTreeMap::from([("consul-network-segment", ""), ("consul-version", CONSUL_VERSION)]),
+        xds: sidecar_ports(&call.context).map(xds_support),
     };
     let mut body = serde_json::to_value(&body).unwrap_or_default();
     for (name, value) in &call.context.config.node_meta {
@@ -91,9 +113,42 @@ pub async fn get_self(call: HttpCall) -> HandlerResult {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
 }
 
+/// The ports of xDS, if sidecars work at this agent. Nomad places them on every host that reports a port.
+fn sidecar_ports(context: &HttpContext) -> Option<XdsPorts> {
+    if context.config.mesh.enabled { context.xds.ports.get().copied() } else { None }
+}
+
+fn xds_support(ports: XdsPorts) -> XdsSupport {
+    let envoy = ENVOY_VERSIONS.iter().map(ToString::to_string).collect();
+    let port = if ports.tls > 0 { ports.tls } else { ports.plaintext };
+    XdsSupport { supported_proxies: SupportedProxies { envoy }, port, ports }
+}
+
+/// `GET /v1/agent/xds`
+async fn xds_clients(call: HttpCall) -> HandlerResult {
+    let clients = call.context.xds.clients();
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&clients, call.style())))
+}
+
+/// `GET /v1/agent/xds/addresses`
+async fn xds_addresses(call: HttpCall) -> HandlerResult {
+    let (grpc, mut addresses) = (&call.context.config.grpc, XdsAddresses::default());
+    if let Some(ports) = call.context.xds.ports.get() {
+        for (listener, port, list) in
+            [(&grpc.plain, ports.plaintext, &mut addresses.plaintext), (&grpc.tls, ports.tls, &mut addresses.tls)]
+        {
+            let (Some(Ok(listener)), Ok(port)) = (listener, u16::try_from(port)) else { continue };
+            list.extend(listener.addrs.iter().map(|addr| std::net::SocketAddr::new(addr.ip(), port).to_string()));
+            list.extend(listener.sockets.iter().map(|path| format!("unix://{}", path.display())));
+        }
+    }
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&addresses, call.style())))
+}
+
 /// The further fields of `DebugConfig`, from which Nomad and other programs learn what this agent offers.
 fn fingerprint(context: &HttpContext) -> [(&'static str, serde_json::Value); 12] {
     let dns = context.config.dns_addrs.iter().flat_map(|addr| ["tcp", "udp"].map(|way| format!("{way}://{addr}")));
+    let grpc = sidecar_ports(context).unwrap_or(XdsPorts { plaintext: -1, tls: -1 });
     [
         ("ACLsEnabled", context.access.is_on().into()),
         ("AdvertiseAddrLAN", context.identity.advertise.to_string().into()),
@@ -104,8 +159,8 @@ fn fingerprint(context: &HttpContext) -> [(&'static str, serde_json::Value); 12]
         ("ConnectEnabled", context.config.mesh.enabled.into()),
         ("DNSAddrs", dns.collect()),
         ("EnableDebug", context.config.enable_debug.into()),
-        ("GRPCPort", (-1).into()),
-        ("GRPCTLSPort", (-1).into()),
+        ("GRPCPort", grpc.plaintext.into()),
+        ("GRPCTLSPort", grpc.tls.into()),
         ("Logging", serde_json::json!({"LogLevel": **context.log_level.load()})),
     ]
 }

@@ -253,8 +253,8 @@ kinds! {
     ///
     /// - `encrypt`: The server port (8300) or the gossip port (8301) accepts connections without a key or a
     ///   certificate.
-    /// - `ports.http`, `ports.https`, `ports.etcd`, `ports.zookeeper`: The port has no TLS, or is protected by neither
-    ///   `acl.default_policy = "deny"`, client certificates nor etcd's users.
+    /// - `ports.http`, `ports.https`, `ports.etcd`, `ports.zookeeper`, `ports.grpc`, `ports.grpc_tls`: The port has no
+    ///   TLS, or is protected by neither `acl.default_policy = "deny"`, client certificates nor etcd's users.
     /// - `enable_script_checks`, `disable_remote_exec`: Clients can run commands on the host, and access control does
     ///   not deny by default.
     /// - `tls.internal_rpc.verify_server_hostname`: It is off, although `verify_outgoing` is on.
@@ -424,6 +424,25 @@ kinds! {
         "rejected a connection",
         "have clients reuse their connections, or raise the limit";
 
+    /// The agent runs, but `ports.grpc` or `ports.grpc_tls` does not listen, so gRPC clients and Envoy cannot use it.
+    /// Usually another program has the port, or the port for TLS has no certificate.
+    PortClosed, "port_closed", Warning, CONDITION,
+        "cannot open a port for gRPC",
+        "free the port or correct its settings, or set it to -1; then restart the agent";
+
+    /// A gRPC client or a sidecar goes on with its previous configuration, so it misses changes of instances, routes or
+    /// intentions. The message has the client's reason, and `GET /v1/agent/xds` lists all such clients. The problem ends
+    /// when the client accepts an update or disconnects.
+    UpdateRejected, "update_rejected", Warning, CONDITION,
+        "an xDS client rejects its configuration",
+        "correct the config entry or the registration that the reason names, or upgrade the client";
+
+    /// The agent has left something out of what it sends to a gRPC client or a sidecar, or cannot read what a sidecar
+    /// needs. The message says what, and why.
+    ResourceIncomplete, "resource_incomplete", Warning, CONDITION,
+        "the configuration of an xDS client is incomplete",
+        "correct the config entry, the registration or the token that the message names";
+
     /// The server has disconnected a client, and reports the reason here because ZooKeeper's protocol cannot tell the
     /// client. Usually a request exceeds `zookeeper.max_request_bytes`, or only one side uses TLS.
     ConnectionClosed, "connection_closed", Warning, EXTERNAL,
@@ -512,6 +531,12 @@ kinds! {
     RuleGap, "rule_gap", Warning, CONDITION,
         "a subfolder escapes the protection of its folder",
         "run quorate kv rule set PREFIX without flags for either rule, or move the subfolder out of that folder";
+
+    /// A config entry from an import, from `config_entries.bootstrap` or from an older release has a field that a new write
+    /// could not have. The message names it. The entry stays, and [the rest of it applies](docs/reference/xds.md#refused-fields).
+    ConfigNotApplied, "config_not_applied", Warning, CONDITION,
+        "a part of a config entry is not applied",
+        "read the entry with quorate config read, correct or remove the field, and store it with quorate config write";
 
     /// A task of this node, such as the expiry of sessions or a rotation of secrets, has failed again and again for 10
     /// s. The message names the task and its last error. The cause is often another problem, such as a full disk, so
