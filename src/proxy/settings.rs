@@ -7,18 +7,16 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::sync::watch::{Receiver, Sender};
 
-use super::defaults::{DefaultsEntries, FollowedDefaults, JsonObject};
+use super::defaults::FollowedDefaults;
 use super::limit::ProxyDestination;
 use super::watch::{self, changed, newest};
 use crate::api::catalog::Service;
-use crate::api::sidecar::{LOOPBACK, PROXY, Upstream, whole};
+use crate::api::proxy_config::{DefaultsEntries, LOCAL_CONNECT_TIMEOUT, limit, public_port, timeout};
+use crate::api::sidecar::{LOOPBACK, PROXY, Upstream};
 use crate::client::http::Http;
 use crate::client::path::Path;
 use crate::error::{Error, Result};
 use crate::limits;
-
-/// A proxy's timeout for connecting to its local service. Consul's default.
-const PROXY_LOCAL_CONNECT: Duration = Duration::from_secs(5);
 
 pub(crate) enum ProxySettingsSource {
     /// The id of a registration. The proxy follows its changes.
@@ -61,22 +59,6 @@ pub(crate) enum LocalAppAddress {
     Socket(PathBuf),
 }
 
-fn number(config: &JsonObject, key: &str) -> Result<Option<u64>> {
-    let parse = |value: &Value| value.as_str().map_or_else(|| whole(value), |text| text.parse().ok());
-    let wrong = || Error::Operator(format!("{key} in the Config of the proxy must be a whole number, 0 or more"));
-    config.get(key).filter(|value| !value.is_null()).map(|value| parse(value).ok_or_else(wrong)).transpose()
-}
-
-/// 0 is no limit.
-fn limit(config: &JsonObject, key: &str) -> Result<Option<u64>> {
-    Ok(number(config, key)?.filter(|limit| *limit > 0))
-}
-
-/// A time in milliseconds.
-fn timeout(config: &JsonObject, key: &str, default: Duration) -> Result<Duration> {
-    Ok(limit(config, key)?.map_or(default, Duration::from_millis))
-}
-
 impl UpstreamListener {
     fn of(upstream: Upstream, defaults: &DefaultsEntries) -> Result<UpstreamListener> {
         let service = (upstream.destination_type != "prepared_query").then_some(&*upstream.destination_name);
@@ -107,17 +89,18 @@ impl ProxySettings {
         }
         let config = defaults.of_proxy(&proxy.config);
         let or_loopback = |host: &str| if host.is_empty() { LOOPBACK } else { host }.to_owned();
-        let port = number(&config, "bind_port")?.map_or(Ok(*port), u16::try_from);
         let public = PublicListener {
             host: config.get("bind_address").and_then(Value::as_str).unwrap_or(address).into(),
-            port: port.map_err(|_| Error::Operator("bind_port must be at most 65535".into()))?,
+            port: public_port(&config, *port).map_err(Error::Operator)?,
             application: match proxy.local_service_socket_path.as_str() {
                 "" => LocalAppAddress::Port(or_loopback(&proxy.local_service_address), proxy.local_service_port),
                 path => LocalAppAddress::Socket(path.into()),
             },
-            connect_timeout: timeout(&config, "local_connect_timeout_ms", PROXY_LOCAL_CONNECT)?,
-            handshake_timeout: timeout(&config, "handshake_timeout_ms", limits::PROXY_HANDSHAKE)?,
-            max_connections: limit(&config, "max_inbound_connections")?,
+            connect_timeout: timeout(&config, "local_connect_timeout_ms", LOCAL_CONNECT_TIMEOUT)
+                .map_err(Error::Operator)?,
+            handshake_timeout: timeout(&config, "handshake_timeout_ms", limits::PROXY_HANDSHAKE)
+                .map_err(Error::Operator)?,
+            max_connections: limit(&config, "max_inbound_connections").map_err(Error::Operator)?,
         };
         let upstreams = proxy.checked_upstreams().map_err(Error::Operator)?.into_iter();
         let upstreams =

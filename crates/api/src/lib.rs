@@ -12,6 +12,6 @@ pub mod limits;
 pub mod pattern;
 pub mod steps;
 pub mod text;
-mod validate;
+pub mod validate;
 
 use quorate_base::{coordinate, error, meter, secret};

@@ -21,6 +21,13 @@ pub const PATTERN_SYNTAX_BYTES: usize = 16 * MIB;
 /// less than half.
 pub const REQUEST_STEPS: u64 = 500_000_000;
 
+// --- Config entries --------------------------------------------------------------------------------------------------
+
+/// Steps for parsing the filters and patterns of one config entry, or for selecting the instances of one subset.
+pub const CONFIG_ENTRY_STEPS: u64 = 20_000_000;
+/// User-facing: Largest ring of the load balancing policy `ring_hash`. Envoy and gRPC reject a larger one.
+pub const RING_SIZE: u64 = 8 * 1024 * 1024;
+
 // --- Autopilot -------------------------------------------------------------------------------------------------------
 
 /// A server is unhealthy if its last contact with the leader is older than a heartbeat interval plus this time.

@@ -36,6 +36,14 @@ pub fn compile(text: &str) -> Result<Regex, regex::Error> {
     RegexBuilder::new(&text).octal(true).size_limit(size).dfa_size_limit(size).build()
 }
 
+/// Checks the syntax of a pattern that another program runs.
+pub(crate) fn check(text: &str) -> Result<(), String> {
+    let text = translate(text);
+    check_syntax_memory(&text).and_then(|()| metered::spend_on_parsing(&text)).map_err(|error| cause(&error))?;
+    let parsed = regex_syntax::ParserBuilder::new().octal(true).build().parse(&text);
+    parsed.map(drop).map_err(|error| cause(&regex::Error::Syntax(error.to_string())))
+}
+
 impl Pattern {
     /// Compiles a pattern of a filter.
     pub(crate) fn go(text: &str) -> Result<Pattern, regex::Error> {

@@ -1,4 +1,5 @@
-//! The rules that Consul has for resolvers, splitters and routers beyond their form.
+//! The rules for config entries beyond their form: those of Consul, and those without which Envoy or gRPC would reject
+//! an update.
 //!
 //! They are no part of [`ConfigEntry::read`], because the stored data can have entries that break them. In the normal
 //! form, a field that is empty or false is absent.
@@ -7,8 +8,14 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use crate::api::config_entry::{ConfigEntry, Invalid, SERVICE_RESOLVER, SERVICE_ROUTER, SERVICE_SPLITTER};
-use crate::filter;
+use crate::api::catalog::ServiceEntry;
+use crate::api::config_entry::{
+    ConfigEntry, Invalid, MESH, PROXY_DEFAULTS, SERVICE_DEFAULTS, SERVICE_RESOLVER, SERVICE_ROUTER, SERVICE_SPLITTER,
+};
+use crate::api::proxy_config::TlsSettings;
+use crate::api::sidecar::whole;
+use crate::filter::Filter;
+use crate::{limits, pattern, steps};
 
 const POLICIES: &[&str] = &["random", "round_robin", "least_request", "ring_hash", "maglev"];
 const METHODS: &[&str] = &["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "CONNECT", "OPTIONS", "TRACE"];
@@ -37,13 +44,16 @@ impl ConfigEntry {
     /// # Errors
     /// [`Invalid::Rejected`] with the field and its rule.
     pub fn validate(&self) -> Result<(), Invalid> {
-        let checked = match self.kind.as_str() {
+        let checked = steps::within(limits::CONFIG_ENTRY_STEPS, || match self.kind.as_str() {
             SERVICE_RESOLVER => self.validate_resolver(),
             SERVICE_SPLITTER => self.validate_splits(),
             SERVICE_ROUTER => each("Routes", self.list("Routes"), route),
+            SERVICE_DEFAULTS | PROXY_DEFAULTS => defaults(&self.fields.clone().into()),
+            MESH => mesh_tls(self.fields.get("TLS").unwrap_or_default()),
             _ => Ok(()),
-        };
-        checked.map_err(Invalid::Rejected)
+        });
+        let too_costly = || Err("its filters and patterns take too much work: use fewer or simpler ones".into());
+        checked.unwrap_or_else(too_costly).map_err(Invalid::Rejected)
     }
 
     fn validate_resolver(&self) -> ValidationResult {
@@ -92,6 +102,7 @@ impl ConfigEntry {
     }
 
     fn validate_splits(&self) -> ValidationResult {
+        each("Splits", self.list("Splits"), header_changes)?;
         let mut seen = BTreeSet::new();
         // Splits that change headers differ from all others.
         for split in self.list("Splits").filter(|split| count(split, &["RequestHeaders", "ResponseHeaders"]) == 0) {
@@ -112,10 +123,49 @@ fn subset(name: &str, subset: &Value) -> ValidationResult {
         !is_label,
         &format!("a name has 1 to {SUBSET_NAME} lower-case letters and digits, with '-' only between them"),
     )?;
-    filter::check_syntax(text(subset, "Filter")).map_err(|error| error.to_string())
+    Filter::<ServiceEntry>::parse(text(subset, "Filter")).map(drop).map_err(|error| error.to_string())
 }
 
-fn load_balancer(balancer: &Value) -> ValidationResult {
+fn defaults(fields: &Value) -> ValidationResult {
+    one_of("BalanceInboundConnections", text(fields, "BalanceInboundConnections"), &["exact_balance"])?;
+    expose(&fields["Expose"])?;
+    let upstreams = &fields["UpstreamConfig"];
+    upstream(&upstreams["Defaults"]).map_err(|reason| format!("UpstreamConfig.Defaults: {reason}"))?;
+    each("UpstreamConfig.Overrides", items(upstreams, "Overrides"), upstream)
+}
+
+fn upstream(upstream: &Value) -> ValidationResult {
+    one_of("Protocol", &text(upstream, "Protocol").to_ascii_lowercase(), &["tcp", "http", "http2", "grpc"])?;
+    one_of("BalanceOutboundConnections", text(upstream, "BalanceOutboundConnections"), &["exact_balance"])?;
+    within(&upstream["PassiveHealthCheck"], "EnforcingConsecutive5xx", 0, 100)?;
+    within(&upstream["PassiveHealthCheck"], "MaxEjectionPercent", 0, 100)
+}
+
+pub(crate) fn expose(expose: &Value) -> ValidationResult {
+    each("Expose.Paths", items(expose, "Paths"), exposed_path)
+}
+
+/// # Errors
+/// The field of an element of `Expose.Paths` that breaks a rule.
+pub fn exposed_path(path: &Value) -> ValidationResult {
+    forbid(!text(path, "Path").starts_with('/'), "Path must begin with '/'")?;
+    for port in ["ListenerPort", "LocalPathPort"] {
+        forbid(!has(path, port), &format!("{port} is required"))?;
+        within(path, port, 1, u16::MAX.into())?;
+    }
+    one_of("Protocol", &text(path, "Protocol").to_ascii_lowercase(), &["http", "http2"])
+}
+
+fn mesh_tls(tls: &Value) -> ValidationResult {
+    for direction in ["Incoming", "Outgoing"] {
+        TlsSettings::read(&tls[direction]).map_err(|reason| format!("TLS.{direction}: {reason}"))?;
+    }
+    Ok(())
+}
+
+/// # Errors
+/// The field of a resolver's `LoadBalancer` that breaks a rule.
+pub fn load_balancer(balancer: &Value) -> ValidationResult {
     let policy = text(balancer, "Policy");
     one_of("Policy", policy, POLICIES)?;
     let settings: [(&str, &[&str]); 3] = [
@@ -129,17 +179,24 @@ fn load_balancer(balancer: &Value) -> ValidationResult {
             &format!("{field} needs the Policy {}", policies.join(" or ")),
         )?;
     }
+    let ring = &balancer["RingHashConfig"];
+    within(ring, "MaximumRingSize", 1, limits::RING_SIZE)?;
+    within(ring, "MinimumRingSize", 1, whole(&ring["MaximumRingSize"]).unwrap_or(limits::RING_SIZE))?;
+    within(&balancer["LeastRequestConfig"], "ChoiceCount", 2, u16::MAX.into())?;
     each("HashPolicies", items(balancer, "HashPolicies"), |hash| {
         one_of("Field", text(hash, "Field"), &["header", "cookie", "query_parameter"])?;
         let parts = count(hash, &["Field", "FieldValue"]);
         forbid(parts > 0 && has(hash, "SourceIP"), "SourceIP cannot be set with Field or FieldValue")?;
         forbid(parts == 1, "Field and FieldValue need each other")?;
+        forbid(has_control(text(hash, "FieldValue")), "FieldValue has a control character")?;
         forbid(has(hash, "CookieConfig") && hash["Field"] != "cookie", "CookieConfig needs the Field cookie")?;
         forbid(count(&hash["CookieConfig"], &["Session", "TTL"]) > 1, "a session cookie cannot have a TTL")
     })
 }
 
-fn route(route: &Value) -> ValidationResult {
+/// # Errors
+/// The field of an element of a router's `Routes` that breaks a rule.
+pub fn route(route: &Value) -> ValidationResult {
     let (http, destination) = (&route["Match"]["HTTP"], &route["Destination"]);
     forbid(
         count(http, &["PathExact", "PathPrefix", "PathRegex"]) > 1,
@@ -148,6 +205,7 @@ fn route(route: &Value) -> ValidationResult {
     for field in ["PathExact", "PathPrefix"] {
         forbid(has(http, field) && !text(http, field).starts_with('/'), &format!("{field} must begin with '/'"))?;
     }
+    regex(http, "PathRegex")?;
     let conditions: [(&str, &[&str]); 2] = [
         ("Header", &["Present", "Exact", "Prefix", "Suffix", "Contains", "Regex"]),
         ("QueryParam", &["Present", "Exact", "Regex"]),
@@ -155,9 +213,15 @@ fn route(route: &Value) -> ValidationResult {
     for (field, conditions) in conditions {
         each(field, items(http, field), |matcher| {
             forbid(!has(matcher, "Name"), "Name is required")?;
+            forbid(has_control(text(matcher, "Name")), "Name has a control character")?;
+            regex(matcher, "Regex")?;
             forbid(count(matcher, conditions) != 1, &format!("set exactly one of {}", conditions.join(", ")))
         })?;
     }
+    each("QueryParam", items(http, "QueryParam"), |matcher| {
+        let others = count(matcher, &["Prefix", "Suffix", "Contains", "Invert"]);
+        forbid(others > 0, "only a Header can have Prefix, Suffix, Contains and Invert")
+    })?;
     let mut seen = BTreeSet::new();
     for method in items(http, "Methods") {
         let name = method.as_str().unwrap_or_default().to_ascii_uppercase();
@@ -171,10 +235,55 @@ fn route(route: &Value) -> ValidationResult {
         let is_known = condition.as_str().is_some_and(|name| RETRY_CONDITIONS.contains(&name));
         forbid(!is_known, &format!("RetryOn has {condition}, which is none of {}", RETRY_CONDITIONS.join(", ")))?;
     }
+    for code in items(destination, "RetryOnStatusCodes") {
+        let is_status = whole(code).is_some_and(|code| (100..600).contains(&code));
+        forbid(!is_status, &format!("RetryOnStatusCodes has {code}, which is no HTTP status"))?;
+    }
+    within(destination, "NumRetries", 0, u16::MAX.into())?;
+    header_changes(destination)?;
+    forbid(has_control(text(destination, "PrefixRewrite")), "PrefixRewrite has a control character")?;
     forbid(
         has(destination, "PrefixRewrite") && count(http, &["PathExact", "PathPrefix"]) == 0,
         "PrefixRewrite needs PathExact or PathPrefix",
     )
+}
+
+/// # Errors
+/// What Envoy cannot apply of the `RequestHeaders` and `ResponseHeaders` of a split or a destination.
+pub fn header_changes(owner: &Value) -> ValidationResult {
+    for field in ["RequestHeaders", "ResponseHeaders"] {
+        let changes = &owner[field];
+        let written = named(&changes["Add"]).chain(named(&changes["Set"]));
+        let written = written.map(|(name, value)| (name.as_str(), value.as_str().unwrap_or_default()));
+        let removed = items(changes, "Remove").map(|name| (name.as_str().unwrap_or_default(), ""));
+        for (name, value) in written.chain(removed) {
+            let is_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b':');
+            forbid(
+                !is_name || name.eq_ignore_ascii_case("host"),
+                &format!("{field} cannot change the header {name:?}"),
+            )?;
+            forbid(has_control(value), &format!("{field}: the value of {name} has a control character"))?;
+            // Envoy reads `%NAME%` as a variable.
+            let has_lone_percent = value.matches('%').count() % 2 == 1;
+            forbid(has_lone_percent, &format!("{field}: in the value of {name}, write '%%' for '%'"))?;
+        }
+    }
+    Ok(())
+}
+
+fn has_control(text: &str) -> bool {
+    text.contains(['\0', '\r', '\n'])
+}
+
+fn regex(object: &Value, field: &str) -> ValidationResult {
+    let checked = object[field].as_str().map_or(Ok(()), pattern::check);
+    checked.map_err(|cause| format!("{field} is no regular expression: {cause}"))
+}
+
+/// A missing field stands for the default.
+fn within(object: &Value, field: &str, min: u64, max: u64) -> ValidationResult {
+    let fits = whole(&object[field]).is_some_and(|number| (min..=max).contains(&number));
+    forbid(has(object, field) && !fits, &format!("{field} is a whole number from {min} to {max}"))
 }
 
 fn forbid(is_wrong: bool, reason: &str) -> ValidationResult {

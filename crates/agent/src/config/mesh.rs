@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use super::raw::parts;
 use super::rules::SettingReader;
 use crate::api::ca::{Configuration, PROVIDER};
-use crate::api::config_entry::{ConfigEntry, Invalid, SERVICE_INTENTIONS};
+use crate::api::config_entry::{ConfigEntry, Invalid, MESH, PROXY_DEFAULTS, SERVICE_DEFAULTS, SERVICE_INTENTIONS};
 use crate::api::decode::{self, Unknown, same_name};
 use crate::api::intention::{ALLOW, DENY};
 use crate::error::{Error, Result};
@@ -122,6 +122,8 @@ fn bootstrap(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Vec<Con
             match ConfigEntry::read(written.clone().into()) {
                 Ok(entry) => match entry.validate() {
                     Ok(()) => entries.push(entry),
+                    // These have limits and settings of TLS. They stay, and `doctor` reports the field.
+                    Err(_) if [SERVICE_DEFAULTS, PROXY_DEFAULTS, MESH].contains(&&*entry.kind) => entries.push(entry),
                     // 0.5.0 runs the mesh with it, and no such entry denies anything.
                     Err(reason) => warnings.push(format!(
                         "{}: an entry is left out: {} {:?}: {reason}",

@@ -11,7 +11,7 @@ use super::catalog::Proxy;
 use super::config_entry::schema;
 use super::decode::{self, Unknown, same_name};
 use super::definition::{CheckDefinition, ServiceDefinition, check_meta_keys};
-use super::weak;
+use super::{unapplied, weak};
 use crate::limits::SIDECAR_CHECK_INTERVAL;
 
 /// The kind of a service that gets the traffic of another one.
@@ -67,7 +67,8 @@ impl Registration {
     }
 
     /// The same for a file. There a missing warning weight is 1, and in a request it is 0, as in Consul. A passing
-    /// weight of 0 and an empty key of `Meta` only add to `warnings`, because 0.5.0 starts with them.
+    /// weight of 0, an empty key of `Meta` and a proxy's field that is not applied only add to `warnings`, because 0.5.0
+    /// starts with them.
     ///
     /// # Errors
     /// Those of [`Registration::read`].
@@ -86,6 +87,9 @@ impl Registration {
         }
         let mut sidecar_warnings = Vec::new();
         let read = Registration::read_with(value, Some(&mut sidecar_warnings))?;
+        for proxy in [&read.service].into_iter().chain(&read.sidecar).filter(|one| one.kind == PROXY) {
+            sidecar_warnings.extend(unapplied::check_registration(&proxy.proxy).err());
+        }
         warnings.extend(sidecar_warnings.iter().map(|reason| format!("service {:?}: {reason}", read.service.own_id())));
         Ok(read)
     }
@@ -300,6 +304,15 @@ mod tests {
         sidecar.add_sidecar_checks();
         assert_eq!((&*sidecar.checks[0].tcp, &*sidecar.checks[1].alias_service), ("[fd00::1]:21000", "w1"));
         assert_eq!(read(r#"{"Name": "web", "Connect": {"SidecarService": null}}"#).unwrap().sidecar, None);
+    }
+
+    #[test]
+    fn a_file_keeps_a_field_that_is_not_applied() {
+        let text = r#"name = "web" connect { sidecar_service { proxy { mode = "transparent" } } }"#;
+        let mut warnings = Vec::new();
+        let read = Registration::read_from_file(crate::hcl::parse(text).unwrap(), &mut warnings).unwrap();
+        assert_eq!(read.sidecar.unwrap().proxy.mode, "transparent");
+        assert_eq!(warnings, [r#"service "web": quorate lacks transparent proxies: remove Proxy.Mode"#]);
     }
 
     #[test]

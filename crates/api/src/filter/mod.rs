@@ -77,11 +77,6 @@ fn patterns(comparisons: &[grammar::FieldMatch]) -> impl Iterator<Item = &str> {
     comparisons.iter().filter(|it| it.relation == grammar::MatchOperator::Matches).map(|it| it.value.text.as_str())
 }
 
-/// Checks a filter without its fields, for rows of any type.
-pub(crate) fn check_syntax(text: &str) -> Result<(), Error> {
-    if text.is_empty() { Ok(()) } else { expression(text).map(drop) }
-}
-
 fn expression(text: &str) -> Result<grammar::FilterExpression, Error> {
     if text.len() > limits::FILTER_TEXT {
         return Err(Error(format!("Invalid filter: {} bytes, and {} are allowed", text.len(), limits::FILTER_TEXT)));

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::obstacles::{ImporterActivity, RuleGaps, delayed_locks, lost_secrets};
+use super::unapplied::UnappliedEntries;
 use super::unsafe_settings::ExposedPort;
 use crate::budget::BudgetResource;
 use crate::connection_limiter::ConnectionLimiter;
@@ -104,6 +105,7 @@ impl ProblemMonitor {
         let mut rollouts = FailedRollouts::default();
         let mut importers = ImporterActivity::default();
         let mut rule_gaps = RuleGaps::default();
+        let mut entries = UnappliedEntries::default();
         let mut measured_at = world.clock.now();
         loop {
             if self.hosts.as_ref().is_some_and(|hosts| hosts.roll().is_some()) {
@@ -131,6 +133,8 @@ impl ProblemMonitor {
             if let Some(store) = self.context.backend.store() {
                 rollouts.refresh(world, store.read_local(State::clone).into()).await;
                 world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
+                let unapplied = if is_leader(store) { entries.of(world, store).await } else { Vec::new() };
+                world.problems().replace(ProblemKind::ConfigNotApplied, unapplied);
                 self.check_as_leader(store, &mut rule_gaps);
                 self.check_locks_and_imports(store, &mut importers);
             }

@@ -58,7 +58,7 @@ pub const COMMON: Fields = &[
     ("Hash", Derived),
 ];
 
-const EXPOSE: Fields = &[
+pub const EXPOSE: Fields = &[
     ("Checks", Bool),
     (
         "Paths",

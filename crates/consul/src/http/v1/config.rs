@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::local::read;
 use crate::acl::{self, AccessLevel, AclResource, Authorizer};
 use crate::api::config_entry::{ConfigEntry, Invalid, check_kind, has_field};
-use crate::api::phrase;
+use crate::api::{phrase, unapplied};
 use crate::filter;
 use crate::http::middleware::datacenter::SecondaryDatacenterRequest;
 use crate::http::parameters::{FILTER, FRESH, QueryParameterSpec, WAIT, number};
@@ -145,6 +145,9 @@ async fn show_entry(call: &ServerCall, kind: &str, name: &str) -> HandlerResult 
 async fn set(call: ServerCall, body: Body) -> HandlerResult {
     let entry = ConfigEntry::read(read::<Value>(&call, body).await?)?;
     entry.validate()?;
+    if let Some(field) = unapplied::of_entry(&entry).first() {
+        return Err(Invalid::Unsupported(field.to_string()).into());
+    }
     write(&call, ConfigChange::Set { entry: (&entry).into(), cas: call.query.precondition("cas")? })
         .await
         .map(reply::done)

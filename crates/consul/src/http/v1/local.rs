@@ -18,8 +18,8 @@ use crate::agent::local::{
 use crate::api::agent::{AgentCheck, AgentService, CheckUpdate, ServiceHealth};
 use crate::api::decode::Unknown;
 use crate::api::definition::CheckDefinition;
-use crate::api::sidecar::Registration;
-use crate::api::{catalog as api, json};
+use crate::api::sidecar::{PROXY, Registration};
+use crate::api::{catalog as api, json, unapplied};
 use crate::budget::admission::admit_work;
 use crate::convert::to_api;
 use crate::http::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, text};
@@ -268,6 +268,10 @@ pub async fn register(call: HttpCall, body: Body) -> HandlerResult {
     let mut all = all.map_err(|reason| HttpError::bad_request(format!("Request decode failed: {reason}")))?;
     all.service.check_proxy().map_err(|reason| HttpError::bad_request(format!("Validation failed: {reason}")))?;
     let requested = Vec::from_iter(all.clone().definitions());
+    for definition in requested.iter().filter(|definition| definition.kind == PROXY) {
+        let checked = unapplied::check_registration(&definition.proxy);
+        checked.map_err(|reason| HttpError::bad_request(format!("Validation failed: {reason}")))?;
+    }
     let authorized =
         authorize(&call, move |authorizer| requested.iter().try_for_each(|one| authorizer.service(one))).await?;
     for definition in [&mut all.service].into_iter().chain(&mut all.sidecar) {
