@@ -3,11 +3,23 @@
 //! It reads nothing itself, and keeps nothing between calls. Start with [`build`]: the caller reads the inputs that the
 //! result names, and calls it again whenever one of them arrives or changes.
 
+mod balancing;
+mod chain;
+mod endpoints;
+mod grpc;
 mod input;
+mod matching;
+mod reader;
+mod routes;
+mod sidecar;
+mod target;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 
 pub use self::input::{Input, Inputs, Known};
+use self::reader::InputReader;
 use super::messages::Any;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,13 +85,25 @@ pub enum Outcome<T> {
 }
 
 /// One resource, encoded. The same arguments give the same bytes.
-pub fn build(_client: &Client, _kind: ResourceType, _name: &str, _inputs: &Inputs) -> Built<Any> {
-    Built { outcome: Outcome::Pending, used: BTreeSet::new(), warnings: BTreeSet::new() }
+pub fn build(client: &Client, kind: ResourceType, name: &str, inputs: &Inputs) -> Built<Any> {
+    let mut reader = InputReader::new(inputs);
+    let built = match client {
+        Client::Grpc => grpc::resource(&mut reader, kind, name),
+        Client::Sidecar(id) => sidecar::resource(&mut reader, id, kind, name),
+    };
+    let built = built.inspect_err(|reason| reader.warn(format!("{name} is left out: {reason}")));
+    reader.finish(built.unwrap_or_default())
 }
 
 /// The names that a wildcard subscription stands for. It is never [`Outcome::Absent`], and a gRPC client has none.
-pub fn wildcard(_client: &Client, _kind: ResourceType, _inputs: &Inputs) -> Built<Vec<String>> {
-    Built { outcome: Outcome::Pending, used: BTreeSet::new(), warnings: BTreeSet::new() }
+pub fn wildcard(client: &Client, kind: ResourceType, inputs: &Inputs) -> Built<Vec<String>> {
+    let mut reader = InputReader::new(inputs);
+    let names = match client {
+        Client::Sidecar(id) if kind.is_complete() => sidecar::names(&mut reader, id, kind),
+        _ => Ok(Vec::new()),
+    };
+    let names = names.inspect_err(|reason| reader.warn(reason.clone()));
+    reader.finish(Some(names.unwrap_or_default()))
 }
 
 /// The responses that make a sidecar deny all. Without listeners it accepts no connection, and without clusters it
