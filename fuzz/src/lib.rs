@@ -37,6 +37,8 @@ pub const DNS: u16 = 8600;
 pub const ETCD: u16 = 2379;
 /// The port of ZooKeeper's protocol.
 pub const ZOOKEEPER: u16 = 2181;
+/// The port of the discovery service (xDS).
+pub const GRPC: u16 = 8502;
 /// The port for other servers.
 pub const RPC: u16 = 8300;
 
@@ -72,6 +74,7 @@ impl Node {
                 ("ports.dns", DNS.into()),
                 ("ports.etcd", ETCD.into()),
                 ("ports.zookeeper", ZOOKEEPER.into()),
+                ("ports.grpc", GRPC.into()),
                 ("ports.server", RPC.into()),
                 ("ports.serf_lan", -1_i32),
             ];
