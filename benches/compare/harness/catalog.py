@@ -14,6 +14,8 @@ TXN_OPERATIONS = 64
 
 # The name of the service with many instances.
 LARGE = "large"
+# Of every instance.
+PORT = 8080
 
 
 def address(network: int, number: int) -> str:
@@ -41,7 +43,7 @@ class Instance:
         return {**owner, "CheckID": f"service:{self.id}", "Name": "answers", "Status": status, "Output": output}
 
     def operations(self) -> list[dict[str, Any]]:
-        service = {"ID": self.id, "Service": self.service, "Address": self.address, "Port": 8080}
+        service = {"ID": self.id, "Service": self.service, "Address": self.address, "Port": PORT}
         details = {"Tags": ["http", f"zone-{self.node % 3}"], "Meta": {"shard": str(self.number), "version": "1.4.2"}}
         return [
             {"Service": {"Verb": "set", "Node": f"node-{self.node}", "Service": service | details}},

@@ -29,6 +29,7 @@ class Load:
     paths: Sequence[str]
     # http, watch (blocking queries), dns, etcd, etcd-watch, etcd-lease (renewals) or zookeeper. With tcp, a path is the
     # number of bytes to fetch from the generator's own server. tcp-once is the same, with a new connection for each request.
+    # load/xds.go describes xds.
     protocol: str = "http"
     # With DNS, the record type. load/etcd.go has the methods for etcd.
     method: str = "GET"

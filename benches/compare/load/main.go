@@ -102,6 +102,9 @@ func prepare(load *Load, tally *Tally) (func(context.Context), error) {
 	if load.Protocol == "etcd-watch" {
 		return prepareEtcdWatchers(load, tally)
 	}
+	if load.Protocol == "xds" {
+		return prepareSubscribers(load, tally)
+	}
 	protocol, known := protocols[load.Protocol]
 	if !known {
 		return nil, fmt.Errorf("unknown protocol %q", load.Protocol)

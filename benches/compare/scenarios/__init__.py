@@ -25,6 +25,7 @@ from scenarios import (
     stores,
     switches,
     workers,
+    xds,
     zookeeper,
 )
 
@@ -47,6 +48,15 @@ SCENARIOS = {
         elections.SIZES,
         systems=elections.SYSTEMS,
         build=elections.build,
+    ),
+    "xds": Scenario(
+        xds.run,
+        "a change of 1,000 instances reaches 1,000 streams of xDS, beside go-control-plane",
+        10,
+        5,
+        xds.SIZES,
+        systems=xds.SYSTEMS,
+        build=xds.build,
     ),
     "services": Scenario(services.run, "reads, registrations and watchers, beside Consul", 5, 3, services.SIZES),
     "costs": Scenario(costs.run, "work that must not grow with tokens, history or other services", 1, 3),
