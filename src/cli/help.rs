@@ -11,7 +11,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Commands for one host", "agent validate reload maint monitor info debug join leave"),
     ("Commands for the cluster", "snapshot join-token operator force-leave exec event rtt bench"),
     ("Commands for security", "acl rotate keyring keygen tls"),
-    ("Commands for the service mesh", "connect intention config"),
+    ("Commands for the service mesh", "connect intention config xds"),
     ("Commands for migration", "etcd zookeeper"),
 ];
 

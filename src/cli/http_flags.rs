@@ -205,6 +205,11 @@ impl HttpFlags {
         self.http_addr.is_some()
     }
 
+    /// Whether `-token` or `-token-file` names the token, and not a variable or a context.
+    pub(super) fn has_token_flag(&self) -> bool {
+        self.token.is_some() || self.token_file.is_some()
+    }
+
     /// If the token of this command comes from a context, replaces or removes it in every context that has it for the
     /// same address. Returns the names of these contexts. Another address can be another cluster with the same token,
     /// as after a restore.
@@ -251,7 +256,7 @@ impl HttpFlags {
         Ok(address)
     }
 
-    fn files(&self, cx: &CliContext) -> Files {
+    pub(super) fn files(&self, cx: &CliContext) -> Files {
         let file = |flag: &Option<PathBuf>, name| flag.clone().or_else(|| (cx.var)(name).map(PathBuf::from));
         Files {
             ca_file: file(&self.ca_file, "CONSUL_CACERT"),
@@ -261,7 +266,7 @@ impl HttpFlags {
         }
     }
 
-    fn server_name(&self, cx: &CliContext) -> Option<String> {
+    pub(super) fn server_name(&self, cx: &CliContext) -> Option<String> {
         self.tls_server_name.clone().or_else(|| (cx.var)("CONSUL_TLS_SERVER_NAME"))
     }
 

@@ -61,6 +61,7 @@ mod txn;
 mod validate;
 mod version;
 mod watch;
+mod xds;
 mod zookeeper;
 
 #[cfg(test)]
@@ -188,6 +189,9 @@ enum CliCommand {
     Version(version::VersionArgs),
     /// Prints keys, services or other data, or runs a command whenever the data changes
     Watch(watch::WatchArgs),
+    /// Connects gRPC clients to the catalog, and lists the clients of xDS
+    #[command(subcommand)]
+    Xds(xds::XdsCommand),
     /// Migrates znodes from ZooKeeper
     #[command(subcommand)]
     Zookeeper(Box<zookeeper::ZooKeeperSubcommand>),
@@ -351,6 +355,7 @@ async fn dispatch(cx: &mut CliContext, command: CliCommand) -> anyhow::Result<Ex
         CliCommand::Validate(validate) => validate::run(cx, validate).await,
         CliCommand::Version(version) => version::run(cx, &version),
         CliCommand::Watch(watch) => watch::run(cx, watch).await,
+        CliCommand::Xds(command) => Box::pin(xds::run(cx, command)).await,
     }
 }
 

@@ -19,7 +19,8 @@ use super::context::CliContext;
 const EXCEPTIONS: &[(&str, &str)] = &[
     ("agent", "it prints a log, whose format -log-json chooses"),
     ("completion", "it prints a script for a shell"),
-    ("connect envoy", "it only says that it is not implemented"),
+    ("connect envoy", "standard output belongs to Envoy, or has its bootstrap file"),
+    ("connect expose", "it only says that it is not implemented"),
     ("connect proxy", "it prints a log, whose format -log-json chooses"),
     ("kv rule set", "its -format is the format of the values, and it prints no data"),
     ("kv simulate-hosts", "it is a hidden part of a benchmark"),

@@ -48,7 +48,7 @@ pub(super) struct Terminal {
     fake: Fake,
     world: World,
     input: Vec<u8>,
-    vars: Vec<(String, String)>,
+    pub(super) vars: Vec<(String, String)>,
 }
 
 impl Terminal {
@@ -181,6 +181,7 @@ fn help_of_every_command_has_examples() {
         "catalog nodes",
         "catalog services",
         "completion",
+        "connect envoy",
         "event",
         "force-leave",
         "join",
@@ -224,6 +225,9 @@ fn help_of_every_command_has_examples() {
         "validate",
         "version",
         "watch",
+        "xds",
+        "xds bootstrap",
+        "xds clients",
     ] {
         let words: Vec<&str> = command.split(' ').chain(["-help"]).collect();
         let (out, err, code) = Terminal::new().run(&words);
@@ -247,6 +251,7 @@ fn every_command_sends_the_token() {
         "catalog datacenters",
         "catalog nodes",
         "catalog services",
+        "connect envoy -sidecar-for=web -bootstrap",
         "event -name=e",
         "force-leave n2",
         "info",
@@ -270,6 +275,8 @@ fn every_command_sends_the_token() {
         "snapshot save backup.snap",
         "txn []",
         "watch -type=key -key=k",
+        "xds bootstrap",
+        "xds clients",
     ] {
         let _ = terminal.run(&command.split(' ').collect::<Vec<_>>());
         let requests = terminal.fake.requests();

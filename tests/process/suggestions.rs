@@ -20,6 +20,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("acl policy update", "acl policy update -name=etcd -rules='etcd_key \"k\" { policy = \"write\" }'", "write"),
     ("acl role create", "acl role create -name=release -policy-name=etcd", "release"),
     ("acl {0} list", "acl policy list && quorate acl role list && quorate acl token list", "global-management"),
+    ("acl token create -service-identity", "acl token create -service-identity=web", "web"),
     ("acl token list", "acl token list", "Anonymous Token"),
     (
         "acl token delete -accessor-id",

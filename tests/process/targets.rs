@@ -136,6 +136,7 @@ pub(super) fn command_lines(agent: &Agent, dir: &TempDir) -> Vec<(String, Vec<St
             ["config", "list"] => &["-kind=mesh"],
             ["config", _] => &["-kind=mesh", "-name=mesh"],
             ["connect", "ca", "set-config"] => &["-config-file", &authority],
+            ["connect", "envoy"] => &["-sidecar-for=a", "-bootstrap"],
             ["connect", "proxy"] => &["-service=a", "-upstream=b:1"],
             ["intention", "match"] => &["a"],
             ["intention", "create" | "check" | "get" | "delete"] => &["a", "b"],
@@ -192,8 +193,8 @@ fn witness(name: &'static str, listener: TcpListener, seen: &Arc<Mutex<BTreeSet<
 #[test]
 #[ignore = "slow, and needs the port 8500: .ci/run runs it"]
 fn every_command_reaches_only_what_was_named() {
-    const ABOUT_A_HOST: &str = "acl set-agent-token, connect proxy, debug, info, join, leave, maint, monitor, reload, \
-        services deregister, services list, services register";
+    const ABOUT_A_HOST: &str = "acl set-agent-token, connect envoy, connect proxy, debug, info, join, leave, maint, \
+        monitor, reload, services deregister, services list, services register, xds bootstrap, xds clients";
     const DESTRUCTIVE: &str = "delete deregister destroy discard erase exec force-leave leave logout remove-peer restore \
         revoke rollback rotate";
     let seen = Arc::<Mutex<BTreeSet<String>>>::default();

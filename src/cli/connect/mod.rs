@@ -1,5 +1,6 @@
-//! `quorate connect …`: the proxy and the certificate authority of the service mesh.
+//! `quorate connect …`: the proxies and the certificate authority of the service mesh.
 
+mod envoy;
 mod proxy;
 
 use std::process::ExitCode;
@@ -17,16 +18,21 @@ use crate::api::decode::{self, Unknown};
 
 /// Runs a service mesh proxy, and manages the mesh's certificate authority (CA)
 #[derive(Subcommand)]
-#[command(after_help = "Examples:\n  quorate connect proxy -sidecar-for=web\n  quorate connect ca rotate")]
+#[command(after_help = "Examples:\n  \
+    quorate connect proxy -sidecar-for=web\n  \
+    quorate connect envoy -sidecar-for=web\n  \
+    quorate connect ca rotate")]
 pub enum ConnectCommand {
     /// Runs a TCP proxy with mutual TLS
     Proxy(Box<proxy::ConnectProxyArgs>),
+    /// Runs Envoy as a sidecar proxy, or prints its bootstrap file
+    Envoy(Box<envoy::ConnectEnvoyArgs>),
     /// Manages the certificate authority (CA) of the service mesh
     #[command(subcommand)]
     Ca(Box<ConnectCaCommand>),
-    /// Consul's commands for Envoy
-    #[command(hide = true, aliases = ["expose", "redirect-traffic"])]
-    Envoy {
+    /// Consul's commands for gateways and transparent proxies
+    #[command(hide = true, alias = "redirect-traffic")]
+    Expose {
         /// Any
         #[arg(allow_hyphen_values = true, trailing_var_arg = true)]
         arguments: Vec<String>,
@@ -83,8 +89,9 @@ pub struct CaRotateArgs {
 pub async fn run(cx: &mut CliContext, connect: ConnectCommand) -> anyhow::Result<ExitCode> {
     let authority = match connect {
         ConnectCommand::Proxy(proxy) => return proxy::run(cx, *proxy).await,
-        ConnectCommand::Envoy { .. } => {
-            bail!("Not implemented: quorate lacks Envoy, xDS and gateways. Use quorate connect proxy")
+        ConnectCommand::Envoy(envoy) => return Box::pin(envoy::run(cx, *envoy)).await,
+        ConnectCommand::Expose { .. } => {
+            bail!("Not implemented: quorate lacks gateways and transparent proxies. Give the sidecar an upstream")
         }
         ConnectCommand::Ca(authority) => *authority,
     };

@@ -20,7 +20,7 @@ from harness import wait_until
 # In seconds. It only reports a test that hangs.
 TIMEOUT = 120
 # A second cluster: an etcd and a ZooKeeper to import from, and an agent that runs commands and has no token yet.
-OTHER = """quorate agent -dev -node=other -hcl='disable_remote_exec = false' -hcl='ports { etcd = 2379, zookeeper = 2181 }' \
+OTHER = """quorate agent -dev -node=other -hcl='disable_remote_exec = false' -hcl='ports { etcd = 2379, zookeeper = 2181, grpc = 8502 }' \
     -hcl='acl { enabled = true, default_policy = "allow" }'"""
 # A JWT for the audience `test` that expires in 2100, and the key of its issuer. The private key no longer exists.
 ISSUER = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAI2hBeMpx0HmVhjlpLjg1Q//y0BB0NiCgF55zEGkgANQ=\n-----END PUBLIC KEY-----\n"
@@ -56,9 +56,8 @@ def encoded(text):
 
 
 # These commands ignore the current context.
-ABOUT_A_HOST = {"acl set-agent-token", "debug", "info", "join", "leave", "maint", "monitor", "reload"} | {
-    f"services {verb}" for verb in ("deregister", "list", "register")
-}
+ABOUT_A_HOST = {"acl set-agent-token", "debug", "info", "join", "leave", "maint", "monitor", "reload"}
+ABOUT_A_HOST |= {"services deregister", "services list", "services register", "xds bootstrap", "xds clients"}
 
 
 class Operator:
@@ -305,6 +304,8 @@ def other_cluster(op):
     op.type("quorate exec -context=other -wait=500ms true | grep 'exit code 0'")
     lines = [{"Node": "other", "Output": "hello"}, {"Node": "other", "ExitCode": 0}, {"Completed": 1}]
     op.check("exec -context=other -wait=5s echo hello", lines, is_stream=True)
+    op.check("xds bootstrap -context=other", {"xds_servers": [{"server_uri": "127.0.0.1:8502"}]})
+    op.check("xds clients -context=other", [])
     op.check("acl bootstrap -context=other", {"SecretID": str})
     op.check("context remove other", Mentions("other"))
     op.host.stop()

@@ -36,8 +36,8 @@ quorate kv get -format=json web/port | jq -r '.Value | @base64d'
 - `exec`, `monitor`, `rotate`, `watch -type=events`, `kv sync` without `-once`, and an import with `-follow` print each result
   as soon as they have it, with one document in each line.
 
-The commands `agent`, `completion`, `connect proxy`, `lock` and `man` have no `-format`. In `kv rule set`, `-format` is the
-format of the values."""
+The commands `agent`, `completion`, `connect envoy`, `connect proxy`, `lock` and `man` have no `-format`. In `kv rule set`,
+`-format` is the format of the values."""
 
 FLAGS = """## Empty and misplaced flags
 

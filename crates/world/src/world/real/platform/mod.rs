@@ -35,7 +35,7 @@ pub use own::net::{
     refusal, send_from,
 };
 pub use own::process::{open_files, own_cpu, raise_open_files, report_failure, run_main};
-pub use own::program::Running;
+pub use own::program::{Running, replace_process};
 pub use own::shell::{DISCARDED_OUTPUT, SHELL, SHELL_FLAGS, SHELL_VARIABLE, STDIN_PATH, command};
 pub use own::signals::{Signals, discard_unused_signals};
 pub use own::supervise::{Supervised, hidden, start};

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::process::CommandExt as _;
 use std::pin::Pin;
 use std::process::Stdio;
 use std::task::{Context, Poll};
@@ -41,6 +42,18 @@ impl Running {
         // The command keeps our end of the pipe open, so it must be dropped.
         drop(command);
         Ok(Running { child, output: Receiver::from_owned_fd(OwnedFd::from(output))?, _claim })
+    }
+}
+
+/// Replaces this process with a program, which keeps its id and its outputs. Returns only if that fails.
+pub fn replace_process(words: &[String], given: &Given) -> io::Error {
+    let [name, args @ ..] = words else { return io::ErrorKind::InvalidInput.into() };
+    let mut command = std::process::Command::new(name);
+    given.withheld.iter().fold(&mut command, std::process::Command::env_remove);
+    command.args(args).envs(given.variables.iter().map(|(name, value)| (name, value)));
+    match file_of(&given.input) {
+        Ok(input) => command.stdin(input).exec(),
+        Err(error) => error,
     }
 }
 

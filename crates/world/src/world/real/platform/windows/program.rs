@@ -22,6 +22,11 @@ pub(super) fn in_job(command: Command) -> CommandWrap {
     wrapped
 }
 
+/// Windows cannot replace a process with another program.
+pub fn replace_process(_words: &[String], _given: &Given) -> io::Error {
+    io::ErrorKind::Unsupported.into()
+}
+
 pub struct Running {
     job: Box<dyn ChildWrapper>,
     /// One pipe for both outputs, so that the order stays.
