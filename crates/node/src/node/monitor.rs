@@ -9,6 +9,7 @@ use tokio::sync::watch;
 
 use super::obstacles::{ImporterActivity, RuleGaps, delayed_locks, lost_secrets};
 use super::prefix_quotas::NearPrefixQuotas;
+use super::unapplied::UnappliedEntries;
 use super::unsafe_settings::ExposedPort;
 use crate::budget::BudgetResource;
 use crate::connection_limiter::ConnectionLimiter;
@@ -106,6 +107,7 @@ impl ProblemMonitor {
         let mut importers = ImporterActivity::default();
         let mut rule_gaps = RuleGaps::default();
         let mut prefix_quotas = NearPrefixQuotas::default();
+        let mut entries = UnappliedEntries::default();
         let mut measured_at = world.clock.now();
         loop {
             if self.hosts.as_ref().is_some_and(|hosts| hosts.roll().is_some()) {
@@ -133,6 +135,8 @@ impl ProblemMonitor {
             if let Some(store) = self.context.backend.store() {
                 rollouts.refresh(world, store.read_local(State::clone).into()).await;
                 world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
+                let unapplied = if is_leader(store) { entries.of(world, store).await } else { Vec::new() };
+                world.problems().replace(ProblemKind::ConfigNotApplied, unapplied);
                 self.check_as_leader(store, &mut rule_gaps);
                 self.check_locks_and_imports(store, &mut importers);
                 let near = match is_leader(store) {
