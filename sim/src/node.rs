@@ -40,6 +40,8 @@ pub const HTTP: u16 = 8500;
 pub const ETCD: u16 = 2379;
 /// Port of ZooKeeper's protocol.
 pub const ZOOKEEPER: u16 = 2181;
+/// Port of the discovery service (xDS).
+pub const GRPC: u16 = 8502;
 /// Port of the name server.
 pub const DNS: u16 = 8600;
 /// Port of the servers for other nodes.

@@ -23,7 +23,7 @@ const SEEDS: u64 = 500;
 /// The name of the copy of the sources, and of the directory with the results.
 const COPY: &str = "coverage";
 /// The crates that count their lines. The engine is among them because it links the code that writes the counts.
-const COUNTED: [&str; 13] = [
+const COUNTED: [&str; 14] = [
     "quorate_state",
     "quorate_budget",
     "quorate_storage",
@@ -35,6 +35,7 @@ const COUNTED: [&str; 13] = [
     "quorate_consul",
     "quorate_etcd",
     "quorate_zookeeper",
+    "quorate_xds",
     "quorate_node",
     "quorate_sim_turmoil",
 ];

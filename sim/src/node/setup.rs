@@ -6,7 +6,7 @@ use quorate::config::{FlagValue, Flags};
 use quorate::limits;
 use serde_json::{Value, json};
 
-use super::{BACKUPS, DATA, DNS, ETCD, GOSSIP, HTTP, RPC, SimNode, ZOOKEEPER};
+use super::{BACKUPS, DATA, DNS, ETCD, GOSSIP, GRPC, HTTP, RPC, SimNode, ZOOKEEPER};
 use crate::world::hold;
 
 /// A key, if they have one.
@@ -79,6 +79,8 @@ pub struct NodeSetup {
     pub etcd: bool,
     /// Whether they speak ZooKeeper's.
     pub zookeeper: bool,
+    /// Whether all nodes serve xDS.
+    pub xds: bool,
     /// Whether a client fills the storage quota.
     pub fills_quota: bool,
     /// The place of the server whose file loses its access control.
@@ -184,6 +186,9 @@ impl SimNode {
         }
         if self.setup.etcd && self.is_server() {
             scalars.push(set("ports.etcd", json!(ETCD)));
+        }
+        if self.setup.xds {
+            scalars.extend([set("ports.grpc", json!(GRPC)), set("addresses.grpc", json!("0.0.0.0"))]);
         }
         // Only the leader's setting counts, so one server goes without.
         if self.setup.lease_reads && self.is_server() && self.node_index != 2 {

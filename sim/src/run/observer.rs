@@ -51,12 +51,14 @@ const TASKS_FOR_AGENT: usize = 7;
 /// HTTP/2.
 const TASKS_OF_AGENT: usize = 23;
 const TASKS_FOR_LINK: usize = 4;
-/// A client agent keeps the view of the list that `freshness` has watched for longer than [`LET_GO`].
+/// A client agent keeps the view of a list that `freshness` or `xds` has watched for longer than [`LET_GO`].
 const TASKS_FOR_VIEW: usize = 1;
 /// Tasks that keep one cached response current, on the client agent or on its server.
 const TASKS_FOR_CACHED: usize = 2;
 /// Tasks of a name server.
 const TASKS_FOR_NAMES: usize = 2;
+/// The listener of xDS, and the task that reports its problems.
+const TASKS_FOR_XDS: usize = 2;
 /// Tasks of a host of `init` or a join token.
 const TASKS_FOR_MANAGED: usize = 8;
 /// The WAN pool with its links and a replica, and its connections with each other server of the cluster.
@@ -273,9 +275,10 @@ fn idle_tasks(node: &SimNode, servers: usize, agents: usize) -> usize {
                 + TASKS_FOR_SERVER * (servers - 1)
                 + TASKS_FOR_AGENT * agents
         }
-        false => TASKS_OF_AGENT + TASKS_FOR_VIEW + TASKS_FOR_LINK * servers,
+        false => TASKS_OF_AGENT + TASKS_FOR_VIEW * (1 + usize::from(node.setup.xds)) + TASKS_FOR_LINK * servers,
     };
-    own + names + if node.setup.managed { TASKS_FOR_MANAGED } else { 0 }
+    let xds = if node.setup.xds { TASKS_FOR_XDS } else { 0 };
+    own + names + xds + if node.setup.managed { TASKS_FOR_MANAGED } else { 0 }
 }
 
 /// Says what is still held, once it should have been let go of.

@@ -15,7 +15,7 @@ const SOON: Duration = Duration::from_secs(10);
 const FORGOTTEN: Duration = Duration::from_secs(90);
 
 /// These gauges count what clients hold or await, and the clients are gone.
-const HELD: [&str; 10] = [
+const HELD: [&str; 12] = [
     "quorate_budget_waiting",
     "quorate_budget_used{resource=\"request_bytes\"}",
     "quorate_budget_used{resource=\"answer_bytes\"}",
@@ -23,6 +23,8 @@ const HELD: [&str; 10] = [
     "quorate_budget_used{resource=\"watch_bytes\"}",
     "quorate_http_held_bytes",
     "quorate_etcd_watches",
+    "quorate_xds_clients",
+    "quorate_xds_feeds",
     "quorate_zookeeper_connections",
     "quorate_zookeeper_watches",
     "quorate_zookeeper_outstanding_requests",

@@ -19,6 +19,7 @@ mod script;
 mod shapes;
 mod short;
 mod small;
+mod xds;
 
 use std::any::{Any, type_name};
 use std::collections::{BTreeMap, BTreeSet};

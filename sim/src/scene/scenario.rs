@@ -12,7 +12,7 @@ use quorate::limits;
 
 pub use super::real::JEPSEN;
 use super::shapes::{crowd, new_servers};
-use super::{Scene, drills, etcd, example, imports, managed, model, patterns, real, small};
+use super::{Scene, drills, etcd, example, imports, managed, model, patterns, real, small, xds};
 use crate::nemesis::FaultKind;
 use crate::rng::Rng;
 use crate::workload::consul_locks::{self, ConsulLocks};
@@ -594,6 +594,7 @@ pub const SCENARIOS: &[Scenario] = &[
     drills::SCENARIO,
     imports::SCENARIO,
     etcd::SCENARIO,
+    xds::SCENARIO,
     Scenario {
         name: "crowd",
         about: "200 nodes that only gossip, to which nothing happens: how soon they know each other, and of a death",

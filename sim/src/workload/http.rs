@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
+use hyper::rt::Executor;
 use hyper::{Method, Request};
 use hyper_util::rt::TokioIo;
 use quorate::world::World;
@@ -26,6 +27,16 @@ pub struct Http {
     /// `Cache-Control`, or nothing.
     pub cache_control: &'static str,
     open: Option<SendRequest<Full<Bytes>>>,
+}
+
+/// Runs the tasks of an HTTP/2 connection.
+#[derive(Clone)]
+pub(super) struct Http2Tasks(pub World);
+
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Http2Tasks {
+    fn execute(&self, task: F) {
+        self.0.spawn(task);
+    }
 }
 
 /// A request that is sent when it is awaited.

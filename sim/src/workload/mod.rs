@@ -47,6 +47,7 @@ pub mod shared;
 pub mod tokens;
 pub mod watchers;
 pub mod witnesses;
+pub mod xds;
 pub mod zookeeper;
 
 use std::any::Any;
@@ -79,6 +80,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<tokens::TokensWorkload>,
     draw::<services::ServicesWorkload>,
     draw::<freshness::FreshnessWorkload>,
+    draw::<xds::XdsWorkload>,
     draw::<members::MembersWorkload>,
     draw::<crowd::CrowdWorkload>,
     draw::<rights::Rights>,

@@ -7,27 +7,16 @@ use http_body_util::{BodyExt, Full};
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
-use hyper::rt::Executor;
 use hyper_util::rt::TokioIo;
-use quorate::world::World;
 use serde_json::Value;
 
 use crate::workload::WorkloadClient;
+use crate::workload::http::Http2Tasks;
 
 /// The messages of one stream.
 pub(super) struct StreamMessages {
     body: Incoming,
     buffer: Vec<u8>,
-}
-
-/// Runs the tasks of an HTTP/2 connection.
-#[derive(Clone)]
-struct Tasks(World);
-
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Tasks {
-    fn execute(&self, task: F) {
-        self.0.spawn(task);
-    }
 }
 
 impl StreamMessages {
@@ -43,7 +32,7 @@ impl StreamMessages {
         let opening = async {
             let stream = TokioIo::new(client.world.net.connect(client.http.server()).await.ok()?);
             let response = if is_http2 {
-                let (mut sender, connection) = http2::handshake(Tasks(client.world.clone()), stream).await.ok()?;
+                let (mut sender, connection) = http2::handshake(Http2Tasks(client.world.clone()), stream).await.ok()?;
                 client.world.spawn(connection);
                 sender.send_request(request).await
             } else {
