@@ -1,6 +1,6 @@
 //! Routes, which choose the cluster of each request.
 
-use super::{Duration, Empty, Extension, RegexMatcher, StringMatcher};
+use super::{Any, Duration, Empty, RegexMatcher, StringMatcher};
 
 messages! {
     RouteConfiguration = "envoy.config.route.v3.RouteConfiguration" {
@@ -86,9 +86,13 @@ messages! {
     RetryPolicy {
         1 retry_on: String = (string),
         2 num_retries: Option<u32> = (message, optional),
-        5 retry_host_predicate: Vec<Extension> = (message, repeated),
+        5 retry_host_predicate: Vec<RetryHostPredicate> = (message, repeated),
         6 host_selection_retry_max_attempts: i64 = (int64),
         7 retriable_status_codes: Vec<u32> = (uint32, repeated),
+    }
+    RetryHostPredicate {
+        1 name: String = (string),
+        3 typed_config: Option<Any> = (message, optional),
     }
     PreviousHostsPredicate = "envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate" {}
 

@@ -17,6 +17,7 @@ use std::error::Error;
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use prost::Message;
 use quorate_api::api::ca::{Leaf, Roots};
 use quorate_api::api::catalog::{Service, ServiceEntry};
 use quorate_api::api::config_entry::{ConfigEntry, SERVICE_INTENTIONS};
@@ -28,6 +29,7 @@ use serde_json::{Value, json};
 
 use super::{Built, Client, Input, Inputs, Known, Outcome, ResourceType, build, wildcard};
 use crate::xds::messages::show::Show;
+use crate::xds::messages::{Route, RouteConfiguration};
 
 const TRUST_DOMAIN: &str = "td.consul";
 /// A longer part of a resource is printed on several lines.
@@ -214,6 +216,43 @@ impl goldenscript::Runner for Catalog {
 fn scripts() {
     for file in std::fs::read_dir("src/xds/resources/testscripts").unwrap() {
         goldenscript::run(&mut Catalog::default(), file.unwrap().path()).unwrap();
+    }
+}
+
+/// The only route of `web` to the HTTP service `db`, and the warnings.
+fn route_to_db(entry: Value) -> (Route, String) {
+    let mut catalog = Catalog { sidecar: Some("web-sidecar-proxy".into()), ..Catalog::default() };
+    catalog.register(
+        r#"name = "web" port = 1
+        connect { sidecar_service { proxy { upstreams = [{ destination_name = "db" local_bind_port = 2 }] } } }"#,
+    );
+    catalog.store(entry);
+    let built = catalog.settle(|client, inputs| build(client, ResourceType::Routes, "db:127.0.0.1:2", inputs));
+    let Outcome::Ready(routes) = built.outcome else { panic!("{built:?}") };
+    let mut routes = RouteConfiguration::decode(routes.value).unwrap();
+    (routes.virtual_hosts[0].routes.remove(0), String::from_iter(built.warnings))
+}
+
+#[test]
+fn the_predicate_for_retries_has_its_configuration_in_the_field_that_envoy_reads() {
+    let (route, _) = route_to_db(json!({"Kind": "service-resolver", "Name": "db"}));
+    let mut predicate = route.route.unwrap().retry_policy.unwrap().retry_host_predicate.remove(0);
+    predicate.name.clear();
+    assert_eq!(predicate.encode_to_vec()[0] >> 3, 3);
+}
+
+#[test]
+fn a_header_cannot_read_the_environment_of_a_caller() {
+    let nested = r#"%COALESCE({"operators":[{"command":"ENVIRONMENT","param":"KEY"}]})%"#;
+    for (value, is_private) in [("a%ENVIRONMENT(KEY)%", true), (nested, true), ("%DOWNSTREAM_REMOTE_ADDRESS%", false)] {
+        let headers = json!({"Set": {"x-a": value}});
+        for entry in [
+            json!({"Kind": "service-router", "Name": "db", "Routes": [{"Destination": {"RequestHeaders": headers}}]}),
+            json!({"Kind": "service-splitter", "Name": "db", "Splits": [{"Weight": 100, "RequestHeaders": headers}]}),
+        ] {
+            let (route, warnings) = route_to_db(entry);
+            assert_eq!([route.route.is_none(), warnings.contains("x-a could reveal")], [is_private; 2], "{value}");
+        }
     }
 }
 
