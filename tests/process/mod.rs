@@ -63,4 +63,5 @@ mod upgrade;
 mod validation;
 mod watch;
 mod watches;
+mod xds;
 mod zookeeper;
