@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::status::StreamStatus;
-use crate::acl::{AccessLevel, AclResource, AgentTokenPurpose, Authorizer, PermissionDenied};
+use crate::acl::{AccessLevel, AclResource, AgentTokenPurpose, Authorizer, PermissionDenied, TokenBearer};
 use crate::budget::BudgetClient;
 use crate::context::ProtocolContext;
 use crate::error::Error;
@@ -69,7 +69,7 @@ impl ClientIdentity {
     pub async fn may_miss_instances(&self, service: &str, connect: bool) -> Result<bool, Error> {
         let may = |authorizer: &Authorizer| {
             authorizer.demand(AclResource::Service, service, AccessLevel::Read)?;
-            if authorizer.is_open() || authorizer.accessor().is_some() {
+            if authorizer.is_open() || *authorizer.permissions().bearer() != TokenBearer::Anonymous {
                 return Ok(());
             }
             // A proxy has a name of its own.
