@@ -178,7 +178,12 @@ impl UpstreamPort {
             let instances = self.query_result(reader, &own);
             return Ok(vec![endpoints::healthy(reader, target.name(), &instances, false)]);
         }
-        Ok(endpoints::tiers(reader, target, Reach::Mesh(&own.datacenter))?.unwrap_or_default())
+        if let Some(tiers) = endpoints::tiers(reader, target, Reach::Mesh(&own.datacenter))? {
+            return Ok(tiers);
+        }
+        // The subset is gone, but Envoy uses its cluster until it has the new routes. No endpoints would fail requests.
+        let successor = Target { subset: String::new(), ..target.clone() }.resolve(reader)?;
+        Ok(endpoints::tiers(reader, &successor, Reach::Mesh(&own.datacenter))?.unwrap_or_default())
     }
 
     /// Without the instances of a failover to another datacenter, whose certificates have another root.
