@@ -32,6 +32,10 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("acl binding-rule list", "acl binding-rule list -format=json", "[]"),
     ("acl templated-policy list", "acl templated-policy list", "builtin/service"),
     ("acl set-agent-token", "acl set-agent-token agent $CONSUL_HTTP_TOKEN", "agent"),
+    ("config write", "config write - <<END\nkind = \"service-defaults\"\nname = \"db\"\nEND", "service-defaults"),
+    ("config read", "config read -kind=service-defaults -name=db", "service-defaults"),
+    // `tests/run xds` runs Envoy.
+    ("connect envoy", "connect envoy -sidecar-for=web -bootstrap 2>&1 | cat", "no sidecar"),
     ("connect ca rotate -revoke", "connect ca rotate -revoke", ""),
     (
         "connect proxy",
@@ -115,6 +119,8 @@ const INIT_ROWS: &[(&str, &str, &str)] = &[
     ("snapshot save", "snapshot save backup.snap", "Saved"),
     ("snapshot restore", "snapshot restore backup.snap", "Restored"),
     ("kv rule set", "kv rule set app/", "Set the rule"),
+    ("config write", "config write - <<END\nkind = \"service-defaults\"\nname = \"db\"\nEND", "service-defaults"),
+    ("config read", "config read -kind=service-defaults -name=db", "service-defaults"),
     ("context add", "context add prod", "prod"),
     ("context add -ca-file", "context add -ca-file=tls/ca.pem prod", "prod"),
     ("context add -token-file", "context add -token-file=/dev/stdin prod <<END\n$CONSUL_HTTP_TOKEN\nEND", "prod"),

@@ -202,7 +202,10 @@ def outages(shop: Shop) -> None:
 def nothing_healthy(shop: Shop) -> None:
     for name in "ac":
         write(shop.back, f"/v1/agent/service/maintenance/{name}?enable=true")
-    shop.expect_answer("without a healthy instance, calls fail", UNAVAILABLE, calls=5)
+    # Java's library ignores an update without instances, as the guide says.
+    for client in (client for client in shop.clients if client.kind != "java"):
+        wait_until(f"calls of {client.kind} to fail", lambda client=client: client.call(5) == {UNAVAILABLE: 5}, seconds=120)
+        ok(f"without a healthy instance, calls of {client.kind} fail")
     write(shop.back, "/v1/agent/service/maintenance/b?enable=false")
     shop.expect_answer("the first healthy instance gets them again", "b", calls=5)
 
