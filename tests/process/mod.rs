@@ -67,4 +67,5 @@ mod usage;
 mod validation;
 mod watch;
 mod watches;
+mod xds;
 mod zookeeper;

@@ -94,7 +94,8 @@ impl ClusterView for ClusterSettingsCheck {
     }
 
     fn time(&self) -> u64 {
-        self.store.raft().time().0
+        // No token of a backup expires while it is shown.
+        if self.store.raft().is_read_only() { 0 } else { self.store.raft().time().0 }
     }
 
     /// Whether this datacenter copies its ACL data from the primary one, or has a replication token to do so. Without
