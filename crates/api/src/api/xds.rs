@@ -54,9 +54,11 @@ pub struct XdsAddresses {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct XdsSupport {
+    /// The proxies that can be sidecars.
     pub supported_proxies: SupportedProxies,
     /// The port with TLS, or else the one without.
     pub port: i32,
+    /// Both ports.
     pub ports: XdsPorts,
 }
 
@@ -70,7 +72,9 @@ pub struct SupportedProxies {
 #[derive(Debug, Clone, Copy, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct XdsPorts {
+    /// The port without TLS.
     pub plaintext: i32,
+    /// The port with TLS.
     #[serde(rename = "TLS")]
     pub tls: i32,
 }
