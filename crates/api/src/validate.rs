@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use crate::api::catalog::ServiceEntry;
+use crate::api::catalog::{Proxy, ServiceEntry};
 use crate::api::config_entry::{
     ConfigEntry, Invalid, MESH, PROXY_DEFAULTS, SERVICE_DEFAULTS, SERVICE_RESOLVER, SERVICE_ROUTER, SERVICE_SPLITTER,
 };
-use crate::api::proxy_config::TlsSettings;
+use crate::api::proxy_config::{self, TlsSettings};
 use crate::api::sidecar::whole;
+use crate::api::unapplied;
 use crate::filter::Filter;
 use crate::{limits, pattern, steps};
 
@@ -141,7 +142,18 @@ fn upstream(upstream: &Value) -> ValidationResult {
     within(&upstream["PassiveHealthCheck"], "MaxEjectionPercent", 0, 100)
 }
 
-pub(crate) fn expose(expose: &Value) -> ValidationResult {
+/// Checks the registration of a proxy that a user is about to write.
+///
+/// # Errors
+/// The first field that is not applied, or that is malformed.
+pub fn registration(proxy: &Proxy) -> ValidationResult {
+    if let Some(unapplied) = unapplied::of_registration(proxy).first() {
+        return Err(unapplied.to_string());
+    }
+    expose(&proxy_config::expose(proxy)?).map_err(|reason| format!("Proxy.{reason}"))
+}
+
+fn expose(expose: &Value) -> ValidationResult {
     each("Expose.Paths", items(expose, "Paths"), exposed_path)
 }
 

@@ -274,9 +274,9 @@ mod tests {
         assert_eq!(run(line), Ok(("/bin/sh -c echo a".into(), Bytes::new())));
         assert_eq!(run(r#"{"Command": "", "Args": ["echo", "a b"]}"#), Ok(("echo a b".into(), Bytes::new())));
         for (script, program) in [
-            ("echo a\n", "/bin/sh /dev/stdin"),
-            ("#!/usr/bin/env -S python3 -u\n1", "/usr/bin/env -S python3 -u /dev/stdin"),
-            ("#! /bin/bash", "/bin/bash /dev/stdin"),
+            ("echo a\n", "/bin/sh /dev/fd/0"),
+            ("#!/usr/bin/env -S python3 -u\n1", "/usr/bin/env -S python3 -u /dev/fd/0"),
+            ("#! /bin/bash", "/bin/bash /dev/fd/0"),
         ] {
             let (words, input) = words(&Job::of_script(script.as_bytes()), shell_command).unwrap();
             assert_eq!((words.join(" "), &input[..]), (program.into(), script.as_bytes()));

@@ -88,7 +88,7 @@ impl Registration {
         let mut sidecar_warnings = Vec::new();
         let read = Registration::read_with(value, Some(&mut sidecar_warnings))?;
         for proxy in [&read.service].into_iter().chain(&read.sidecar).filter(|one| one.kind == PROXY) {
-            sidecar_warnings.extend(unapplied::check_registration(&proxy.proxy).err());
+            sidecar_warnings.extend(unapplied::of_registration(&proxy.proxy).iter().map(ToString::to_string));
         }
         warnings.extend(sidecar_warnings.iter().map(|reason| format!("service {:?}: {reason}", read.service.own_id())));
         Ok(read)

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::catalog::Proxy;
 use super::config_entry::{ConfigEntry, MESH, PROXY_DEFAULTS, SERVICE_DEFAULTS, SERVICE_RESOLVER};
 use super::decode::says_nothing;
-use super::proxy_config::{self, JsonObject, field};
+use super::proxy_config::{JsonObject, field};
 
 /// A field, the feature that it needs, and the value with which it needs none.
 type Rule = (&'static str, &'static str, &'static str);
@@ -91,17 +91,6 @@ pub fn of_registration(proxy: &Proxy) -> Vec<UnappliedField> {
         }
     }
     found
-}
-
-/// Checks a registration that a user is about to write.
-///
-/// # Errors
-/// The first field that is not applied, or that is malformed.
-pub fn check_registration(proxy: &Proxy) -> Result<(), String> {
-    if let Some(unapplied) = of_registration(proxy).first() {
-        return Err(unapplied.to_string());
-    }
-    crate::validate::expose(&proxy_config::expose(proxy)?).map_err(|reason| format!("Proxy.{reason}"))
 }
 
 fn search(found: &mut Vec<UnappliedField>, place: &str, object: &Value, rules: &[Rule]) {

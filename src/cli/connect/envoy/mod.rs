@@ -31,6 +31,7 @@ use crate::client::path::Path as ApiPath;
 use crate::proxy;
 use crate::world::Given;
 use crate::world::real::process::replace_process;
+use crate::world::real::shell::STDIN_PATH;
 
 /// The first release of Envoy that can send the token without showing it on its admin port.
 const OLDEST_ENVOY: (u32, u32) = (1, 34);
@@ -142,7 +143,7 @@ pub async fn run(cx: &mut CliContext, flags: ConnectEnvoyArgs) -> anyhow::Result
     }
     let withheld = vec!["CONSUL_HTTP_TOKEN", "CONSUL_HTTP_AUTH"];
     let given = Given { input: file.to_string().into(), withheld, ..Given::default() };
-    let error = replace_process(&command_line(&flags.envoy_binary, flags.options), &given);
+    let error = replace_process(&command_line(&flags.envoy_binary, flags.options)?, &given);
     bail!(
         "cannot run {}: {error}. Install Envoy, give its path with -envoy-binary, or use quorate connect proxy",
         flags.envoy_binary
@@ -226,13 +227,14 @@ async fn certificates(cx: &CliContext, file: &Path) -> anyhow::Result<String> {
 
 /// Envoy reads the bootstrap file from its standard input. Hot restarts are off, because with them a second Envoy on
 /// the same host fails.
-fn command_line(program: &str, options: Vec<String>) -> Vec<String> {
-    let mut words = [program, "--config-path", "/dev/fd/0"].map(String::from).to_vec();
+fn command_line(program: &str, options: Vec<String>) -> anyhow::Result<Vec<String>> {
+    let input = STDIN_PATH.context("this system cannot hand Envoy its configuration: write a file with -bootstrap")?;
+    let mut words = [program, "--config-path", input].map(String::from).to_vec();
     if !options.iter().any(|option| HOT_RESTART_OPTIONS.iter().any(|name| option.starts_with(name))) {
         words.push("--disable-hot-restart".into());
     }
     words.extend(options);
-    words
+    Ok(words)
 }
 
 fn check_version(text: &str) -> anyhow::Result<()> {

@@ -19,7 +19,7 @@ use crate::api::agent::{AgentCheck, AgentService, CheckUpdate, ServiceHealth};
 use crate::api::decode::Unknown;
 use crate::api::definition::CheckDefinition;
 use crate::api::sidecar::{PROXY, Registration};
-use crate::api::{catalog as api, json, unapplied};
+use crate::api::{catalog as api, json};
 use crate::budget::admission::admit_work;
 use crate::convert::to_api;
 use crate::http::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, text};
@@ -269,7 +269,7 @@ pub async fn register(call: HttpCall, body: Body) -> HandlerResult {
     all.service.check_proxy().map_err(|reason| HttpError::bad_request(format!("Validation failed: {reason}")))?;
     let requested = Vec::from_iter(all.clone().definitions());
     for definition in requested.iter().filter(|definition| definition.kind == PROXY) {
-        let checked = unapplied::check_registration(&definition.proxy);
+        let checked = quorate_api::validate::registration(&definition.proxy);
         checked.map_err(|reason| HttpError::bad_request(format!("Validation failed: {reason}")))?;
     }
     let authorized =

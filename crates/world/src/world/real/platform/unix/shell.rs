@@ -10,7 +10,8 @@ pub const SHELL_VARIABLE: &str = "SHELL";
 /// The arguments of a shell before a command line.
 pub const SHELL_FLAGS: &[&str] = &["-c"];
 /// The path under which a program opens its standard input as a file, if there is one.
-pub const STDIN_PATH: Option<&str> = Some("/dev/stdin");
+/// Envoy refuses to read `/dev/stdin`.
+pub const STDIN_PATH: Option<&str> = Some("/dev/fd/0");
 /// The path of standard output, and where it leads if the output is thrown away.
 pub const DISCARDED_OUTPUT: Option<(&str, &str)> = Some(("/dev/stdout", "/dev/null"));
 
