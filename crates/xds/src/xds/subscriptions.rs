@@ -6,6 +6,7 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::cache::{CacheKey, CacheValue, EncodedResource};
 use super::messages::DiscoveryRequest;
@@ -16,6 +17,8 @@ use crate::world::Instant;
 
 /// The characters that are kept of the reason for a rejection.
 const REASON_LENGTH: usize = 1000;
+/// The time after which a sidecar gets a listener again that it has rejected. Its port may have been busy.
+const LISTENER_RETRY: Duration = Duration::from_secs(10);
 
 /// Resources by name. `None` stands for one that does not exist.
 type ResourceSet = BTreeMap<String, Option<EncodedResource>>;
@@ -41,6 +44,9 @@ struct Subscription {
     /// The version of the response that the client has neither accepted nor rejected yet.
     awaited: Option<u64>,
     rejected: Option<RejectedUpdate>,
+    /// The listeners that a sidecar has rejected. Responses lack them until they change, or until `retry_at`.
+    withheld: ResourceSet,
+    retry_at: Option<Instant>,
     /// Since when an update waits for acknowledgements.
     held_since: Option<Instant>,
     /// Since when the client waits for a resource that is unknown.
@@ -66,13 +72,21 @@ impl Subscriptions {
 
         // A request with a stale nonce says nothing about the last response, but its names are the newest.
         if subscription.awaited.take_if(|version| version.to_string() == request.response_nonce).is_some() {
-            subscription.rejected = request.error_detail.map(|status| {
+            if let Some(status) = &request.error_detail
+                && self.is_sidecar
+                && kind == ResourceType::Listener
+            {
+                subscription.withhold(&status.message);
+            }
+            let lasting = subscription.rejected.take().filter(|_| !subscription.withheld.is_empty());
+            let rejected = request.error_detail.map(|status| {
                 let mut rejected = RejectedUpdate::default();
                 rejected.kind = request.type_url.rsplit('.').next().unwrap_or_default().into();
                 rejected.version = request.response_nonce;
                 rejected.reason = status.message.chars().take(REASON_LENGTH).collect();
                 rejected
             });
+            subscription.rejected = rejected.or(lasting);
         }
         let mut names = BTreeSet::from_iter(request.resource_names);
         subscription.has_named |= !names.is_empty();
@@ -120,6 +134,7 @@ impl Subscriptions {
     /// clusters after those. A gRPC client keeps this order itself, because it asks for each cluster that a route names.
     pub fn plan(&mut self, snapshot: &Snapshot, now: Instant) -> Vec<PlannedResponse> {
         use ResourceType::{Cluster, Endpoints, Listener, Routes};
+        self.types.values_mut().for_each(|subscription| subscription.retry_withheld(now));
         let mut responses = Vec::new();
         for kind in ResourceType::ALL {
             let keeps_removed = self.is_sidecar && kind == Cluster && !self.has_accepted([Listener, Routes], snapshot);
@@ -150,7 +165,8 @@ impl Subscriptions {
 
     /// When an update that waits is due.
     pub fn next_due(&self) -> Option<Instant> {
-        self.types.values().filter_map(|subscription| Some(subscription.held_since? + XDS_ORDER_WAIT)).min()
+        let times = self.types.values().flat_map(|it| [it.held_since.map(|since| since + XDS_ORDER_WAIT), it.retry_at]);
+        times.flatten().min()
     }
 
     /// When the stream must end, unless the resources that it waits for become known.
@@ -170,6 +186,7 @@ impl Subscriptions {
         if kind.is_complete() {
             subscription.sent.clear();
         }
+        subscription.withheld.retain(|name, _| update.get(name) == Some(&None));
         subscription.sent.extend(update);
         (subscription.has_responded, subscription.awaited, subscription.held_since) = (true, Some(version), None);
         PlannedResponse { kind, version, resources }
@@ -203,6 +220,24 @@ impl Subscriptions {
 }
 
 impl Subscription {
+    /// Envoy goes on with the former version of a listener that it rejects, and so with former intentions. A response
+    /// without the listener closes its port. The reason names the rejected listeners, unless all were rejected.
+    fn withhold(&mut self, reason: &str) {
+        let is_named = |name: &String| reason.contains(&format!("{name}: "));
+        let names_any = self.sent.keys().any(is_named);
+        let rejected = self.sent.iter().filter(|(name, sent)| sent.is_some() && (!names_any || is_named(name)));
+        self.withheld.extend(rejected.map(|(name, sent)| (name.clone(), sent.clone())));
+    }
+
+    fn retry_withheld(&mut self, now: Instant) {
+        if self.withheld.is_empty() || now >= *self.retry_at.get_or_insert(now + LISTENER_RETRY) {
+            for name in std::mem::take(&mut self.withheld).into_keys() {
+                self.sent.remove(&name);
+            }
+            self.retry_at = None;
+        }
+    }
+
     fn lacks_any(&self, values: &BTreeMap<String, CacheValue>) -> bool {
         values.iter().any(|(name, value)| *value == CacheValue::Pending && !self.sent.contains_key(name))
     }
@@ -229,7 +264,8 @@ impl Subscription {
                 (CacheValue::Pending, None) => return None,
                 _ => None,
             };
-            update.insert(name.clone(), resource);
+            let is_withheld = self.withheld.get(name) == Some(&resource);
+            update.insert(name.clone(), resource.filter(|_| !is_withheld));
         }
         if keeps_removed && self.sent.len() <= XDS_NAMES {
             for (name, sent) in &self.sent {

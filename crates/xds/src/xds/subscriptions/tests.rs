@@ -101,6 +101,25 @@ fn a_sidecar_keeps_the_clusters_of_the_routes_that_it_goes_on_with() {
 }
 
 #[test]
+fn a_sidecar_closes_a_listener_that_it_has_rejected_and_gets_it_again_later() {
+    let mut stream = TestStream::configured_sidecar();
+    let reason = Some("Error adding/updating listener(s) l: cannot bind");
+    assert_eq!(stream.set(&[(Listener, "l2 m1")]), ["Listener l2 m1"]);
+    assert_eq!(stream.request(Listener, "", reason), ["Listener m1"]);
+    assert!(stream.ack(Listener, "").is_empty());
+    assert_eq!(stream.subscriptions.rejected().len(), 1);
+    assert_eq!(stream.subscriptions.next_due(), Some(stream.now + LISTENER_RETRY));
+    assert_eq!(stream.pass(LISTENER_RETRY), ["Listener l2 m1"]);
+
+    // A reason without a name stands for all, and a changed listener does not wait.
+    assert_eq!(stream.request(Listener, "", Some("invalid")), ["Listener"]);
+    assert!(stream.ack(Listener, "").is_empty());
+    assert_eq!(stream.set(&[(Listener, "l3 m2")]), ["Listener l3 m2"]);
+    assert!(stream.ack(Listener, "").is_empty());
+    assert_eq!((stream.subscriptions.rejected().len(), stream.subscriptions.next_due()), (0, None));
+}
+
+#[test]
 fn a_changed_cluster_brings_its_endpoints_again() {
     assert_eq!(TestStream::configured_sidecar().set(&[(Cluster, "a2")]), ["Cluster a2", "Endpoints a1"]);
 }
