@@ -13,7 +13,8 @@ const MANAGEMENT_ID: &str = "00000000-0000-0000-0000-000000000001";
 fn agent(plaintext: &'static [&str], tls: &'static [&str]) -> Terminal {
     let fake = Fake::default();
     fake.script(move |request, _| {
-        let (target, token) = request.split_once(" token=").unwrap_or((request, ""));
+        let request = request.replace("%2D", "-");
+        let (target, token) = request.split_once(" token=").unwrap_or((request.as_str(), ""));
         let (status, body) = match (target.split('?').next()?.strip_prefix("GET /v1/")?, token) {
             ("agent/xds/addresses", _) => (200, json!({ "Plaintext": plaintext, "TLS": tls })),
             ("agent/xds", _) => (200, clients()),
