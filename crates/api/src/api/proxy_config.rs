@@ -107,7 +107,7 @@ impl DefaultsEntries {
 }
 
 /// The normal form of a registration's `Expose`.
-pub(super) fn expose(proxy: &Proxy) -> Result<Value, String> {
+pub(crate) fn expose(proxy: &Proxy) -> Result<Value, String> {
     let normal = schema::normalize(proxy.expose.clone().into(), &[schema::EXPOSE], "Proxy.Expose.");
     normal.map(Value::Object).map_err(|invalid| invalid.to_string())
 }
