@@ -137,7 +137,7 @@ pub struct Write {
     pub is_merge: bool,
     /// See [`ModelLogEntry::history_floor`].
     pub history_floor: u64,
-    pub quota_refusal: Option<QuotaRefusal>,
+    pub quota_refusal: Option<Box<QuotaRefusal>>,
 }
 
 /// The quota of a prefix for which the state has refused a write.
@@ -210,7 +210,7 @@ impl ModelLogReader {
                 Event::Expired { lease: Lease::ZooKeeper(timer.as_u64_pair().1.cast_signed()), term }
             }
             _ if let Some(tag) = tag(&entry) => {
-                let quota_refusal = quota_refusal(response);
+                let quota_refusal = quota_refusal(response).map(Box::new);
                 Event::Write(Write { author, is_conflict, history_floor, quota_refusal, ..write(tag, &entry) })
             }
             (Command::Register(all), _)
