@@ -17,7 +17,8 @@ type Checked = Result<(), Box<dyn Error>>;
 const JSON: &str = "application/json";
 
 /// Any response can have these headers, so no operation lists them.
-const COMMON_HEADERS: [&str; 2] = ["x-consul-default-acl-policy", "x-consul-results-filtered-by-acls"];
+const COMMON_HEADERS: [&str; 3] =
+    ["x-consul-default-acl-policy", "x-consul-results-filtered-by-acls", "x-quorate-anonymous"];
 
 pub struct Document {
     /// By names such as `GET /v1/kv/{key}`.

@@ -50,6 +50,11 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("kv push -draft", "kv push -draft=d app app/", "Stored"),
     ("kv status", "kv status old/", "No host reports"),
     ("kv rollback", "kv rollback -to=$REVISION old/ && quorate kv get old/a", "first"),
+    ("kv get -keys", "kv get -keys old/", "old/a"),
+    ("quota set", "quota set app/ 1MiB", "app/"),
+    ("quota list", "quota list", "app/"),
+    ("quota delete", "quota delete app/", "app/"),
+    ("usage", "usage", "old/"),
     ("lock", "lock job echo held", "held"),
     (
         "session release",
@@ -119,6 +124,8 @@ const INIT_ROWS: &[(&str, &str, &str)] = &[
     ("snapshot save", "snapshot save backup.snap", "Saved"),
     ("snapshot restore", "snapshot restore backup.snap", "Restored"),
     ("kv rule set", "kv rule set app/", "Set the rule"),
+    ("quota set", "quota set app/ 1MiB", "app/"),
+    ("quota list", "quota list", "app/"),
     ("config write", "config write - <<END\nkind = \"service-defaults\"\nname = \"db\"\nEND", "service-defaults"),
     ("config read", "config read -kind=service-defaults -name=db", "service-defaults"),
     ("context add", "context add prod", "prod"),
@@ -211,7 +218,8 @@ impl Help {
                 let Some(word) = words.next() else { break };
                 command.push(word);
             }
-            found.push((command, words.take_while(|word| word.starts_with('-') && word.len() > 1).collect()));
+            let is_flag = |word: &String| word.starts_with('-') && !["-", "--"].contains(&word.as_str());
+            found.push((command, words.take_while(is_flag).collect()));
         }
         found
     }

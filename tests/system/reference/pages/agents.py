@@ -14,7 +14,7 @@ CLIENT = "127.0.0.3"
 REMOTE = "127.0.0.4"
 ETCD_PORT = 2379
 SERVER_SETTINGS = {
-    "ports": {"https": 8501, "etcd": ETCD_PORT, "zookeeper": 2181},
+    "ports": {"https": 8501, "etcd": ETCD_PORT, "zookeeper": 2181, "grpc": 8502},
     "etcd": {"tls": False},
     "backup": {"dir": "backups"},
     "retry_join_wan": [REMOTE],
