@@ -40,7 +40,7 @@ pub static ROUTES: &[HttpRoute] = &[
     HttpRoute {
         method: Method::PUT,
         path: "/v1/quota",
-        docs: "Sets the quota of a prefix. A quota below the present use deletes nothing.",
+        docs: "Sets the quota of a prefix, which deletes nothing even if it is below the present use.",
         parameters: &[TARGET, &[number("bytes", "The quota in bytes, at least 1. Required.")]],
         body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Write)],
