@@ -28,9 +28,6 @@ const GUARD: Duration = Duration::from_secs(60);
 /// The statuses for a path that is not normalized, and for a request head that is too large. No route sends them.
 const BEFORE_ROUTING: [&str; 3] = ["301", "414", "431"];
 
-/// The folder of the scripts that need access control.
-const WITH_ACL: &str = "with_acl";
-
 macro_rules! scripts {
     ($($name:ident)*) => {
         $(#[test]
@@ -43,7 +40,6 @@ macro_rules! scripts {
             let files = std::fs::read_dir("tests/api").unwrap();
             let mut found: Vec<_> = files.map(|file| file.unwrap().file_name()).collect();
             found.sort();
-            found.retain(|name| name != WITH_ACL);
             assert_eq!(found, [$(stringify!($name)),*]);
         }
     };
@@ -56,7 +52,7 @@ fn a_token_sees_only_the_quotas_and_the_usage_of_its_keys() {
     let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" default = "root" } }"#;
     let agent = Agent::start(&["-dev", acl]);
     let mut runner = Runner::connect(agent.http, Box::new(agent));
-    goldenscript::run(&mut runner, format!("tests/api/{WITH_ACL}/quota")).unwrap();
+    goldenscript::run(&mut runner, "tests/api_with_acl/quota").unwrap();
 }
 
 /// Uses a real process, because only that can reload its configuration, stream its log and leave.
