@@ -16,20 +16,23 @@ const PAUSE_FACTOR: u32 = 50;
 #[derive(Default)]
 pub(super) struct NearPrefixQuotas {
     next_search: Instant,
+    /// The number of entries in the state that was searched. An idle cluster needs no further search.
+    entries: u64,
     causes: Vec<(String, String)>,
 }
 
 impl NearPrefixQuotas {
     /// The subjects and causes: at most one for each key space.
     pub async fn of(&mut self, world: &World, state: Box<State>) -> Vec<(String, String)> {
-        let began = world.clock.now();
+        let (began, entries) = (world.clock.now(), state.entries());
         if state.prefix_quotas().next().is_none() {
             *self = NearPrefixQuotas::default();
         } else if began >= self.next_search
+            && entries != self.entries
             && let Ok(causes) = world.blocking(move || search(&state)).await
         {
             let next_search = began + world.clock.now().since(began) * PAUSE_FACTOR;
-            *self = NearPrefixQuotas { next_search, causes };
+            *self = NearPrefixQuotas { next_search, entries, causes };
         }
         self.causes.clone()
     }

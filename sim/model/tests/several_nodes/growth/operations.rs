@@ -85,6 +85,7 @@ pub(super) async fn run(t: &Testbed, size: u64) -> Checked<Vec<Sample>> {
     let woken = woken(&mut watchers);
     ensure!(woken.is_empty(), "changes of other rows end these waits: {woken:?}")?;
 
+    run.beside_quotas(&names).await?;
     let backup = run.measure("GET /v1/snapshot", server.backup()).await?;
     run.measure("PUT /v1/snapshot", server.restore(&backup)).await?;
     t.destroy("a1").await;
@@ -108,6 +109,23 @@ fn woken(watchers: &mut [Watcher]) -> Vec<String> {
 impl Run<'_> {
     async fn request(&mut self, client: &Client<'_>, line: &str, body: Value) -> Checked<Value> {
         self.measure(&format!("{line} {body}"), client.expect(line, body, status(200))).await
+    }
+
+    /// This comes last, because after a write the leader compares every quota with its use, in the background.
+    async fn beside_quotas(&mut self, names: &[String]) -> Checked {
+        let server = self.t.at("s1");
+        for name in names {
+            for scope in
+                [format!("consul&prefix={name}/"), format!("etcd&prefix={name}/"), format!("zookeeper&prefix=/{name}")]
+            {
+                server.put(&format!("/v1/quota?space={scope}&bytes=1000000"), Value::Null).await?;
+            }
+        }
+        self.request(&server, "PUT /v1/quota?space=consul&prefix=limited/&bytes=1000000", Value::Null).await?;
+        self.request(&server, "PUT /v1/kv/limited/key", "value".into()).await?;
+        self.request(&server, "GET /v1/usage?space=consul&prefix=limited/", Value::Null).await?;
+        self.request(&server, "GET /v1/quotas", Value::Null).await?;
+        Ok(())
     }
 
     /// The quietest of several, because streams send their progress now and then.

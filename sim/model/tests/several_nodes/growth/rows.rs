@@ -64,9 +64,6 @@ pub async fn create(t: &Testbed, zookeeper: &mut Session<'_>, name: &str) -> Che
     for (target, body) in [
         ("/v1/coordinate/update", json!({"Node": name, "Coord": {"Vec": vec![0; 8], "Error": 1, "Height": 0.001}})),
         ("/v1/folder/rule/NAME/", json!({"Versions": 2})),
-        ("/v1/quota?space=consul&prefix=NAME/&bytes=1000000", Value::Null),
-        ("/v1/quota?space=etcd&prefix=NAME/&bytes=1000000", Value::Null),
-        ("/v1/quota?space=zookeeper&prefix=/NAME&bytes=1000000", Value::Null),
         ("/v1/kv/NAME/key?expire=1h", "value".into()),
         (&*format!("/v1/kv/NAME/deleted?acquire={revoked}"), "value".into()),
         (&*format!("/v1/kv/NAME?acquire={}", sessions[0]), "value".into()),
