@@ -83,7 +83,14 @@ test('quick: the page has no command that these tests do not run', () => {
       const commands = code.matchAll(/(?:(?<=[`'"]|[:}] )quorate |commandLine\([`'])([a-z][a-z -]*[a-z])|[`'"](curl|dig) /g);
       return [...commands].map(([, own, other]) => own ?? other);
     });
-  assert.deepEqual(found.sort(), ['agent -data-dir', 'curl', 'dig', 'kv get', 'kv rule set -versions', 'lock', 'lock -n', 'maint', 'members -wan']);
+  assert.deepEqual(found.sort(), ['agent -data-dir', 'curl', 'dig', 'kv get', 'kv rule set -versions', 'lock', 'lock -n', 'maint', 'members -wan', 'quota set team']);
+});
+
+test('quick: the view of usage offers a command that sets a quota', async () => {
+  await at(east, '#/usage', async (page) => {
+    await run(await offer(page, 'quota set'), east);
+    assert.deepEqual((await east.get('/v1/quotas')).map((quota) => quota.Prefix), ['team/']);
+  });
 });
 
 test('quick: "Acquire this lock" waits for the lock that is shown, whatever its name and datacenter', async () => {
