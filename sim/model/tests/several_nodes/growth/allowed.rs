@@ -1,6 +1,7 @@
 //! The operations that may cost more in a larger cluster.
 
 pub const SINCE_THE_START: &str = "a comparison of keys with the empty store";
+pub const GENERATED_ROLLOUT: &str = "the rollout of a folder whose hosts report random revisions";
 
 /// Each reason with its patterns. The test fails for a pattern whose operations do not grow.
 pub const MAY_GROW: &[(&str, &[&str])] = &[
@@ -56,6 +57,7 @@ pub const MAY_GROW: &[(&str, &[&str])] = &[
     ("it counts the agents that a successor would call, for a dry run", &["GET /v1/operator/successor"]),
     ("without a rule, the web page finds the versions of a key in the bounded history", &["GET /v1/versions/row-own"]),
     ("where versions do not reach back so far, only the bounded history has the answer", &[SINCE_THE_START]),
+    ("only the bounded history says whether a host with an old revision is behind", &[GENERATED_ROLLOUT]),
     ("a leaked value can be anywhere in the bounded history", &["PUT /v1/folder/erase/row-own/key"]),
     ("a backup has all rows", &["GET /v1/snapshot", "PUT /v1/snapshot"]),
     (

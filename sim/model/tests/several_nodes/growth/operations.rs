@@ -11,7 +11,7 @@ use quorate_node::zookeeper::wire::opcode;
 use quorate_testkit::rng::{Rng, SeededEntropy};
 use serde_json::{Value, json};
 
-use super::allowed::{SINCE_THE_START, WIDE_WAITS};
+use super::allowed::{GENERATED_ROLLOUT, SINCE_THE_START, WIDE_WAITS};
 use super::rows::{self, FULL_LEASE, FULL_NODE, base64, post, registration};
 use super::watches::{self, Watch, Watcher};
 use super::{Cost, ROWS_PER_WATCHER, Run, Sample};
@@ -315,7 +315,13 @@ impl Run<'_> {
                 ["since", "revision", "at"].contains(name) && ["0", "1"].contains(&&**value)
             };
             let is_since_start = request.body["Base"] == 0 || request.query.iter().any(is_first);
-            let operation = if is_since_start { SINCE_THE_START.to_owned() } else { request.to_string() };
+            let operation = if is_since_start {
+                SINCE_THE_START.to_owned()
+            } else if route.starts_with("GET /v1/folder/rollout") {
+                GENERATED_ROLLOUT.to_owned()
+            } else {
+                request.to_string()
+            };
             self.samples.push(Sample { operation, kind, cost });
             missing.remove(&route);
         }
