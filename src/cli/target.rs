@@ -155,7 +155,7 @@ const COMMANDS: &[(&str, CommandScope, CommandEffect)] = &[
     ("operator unfollow", Cluster, Destroys),
     ("operator unfollow -data-dir", Local, Destroys),
     ("operator usage instances", Cluster, Keeps),
-    ("quota delete", Cluster, Keeps),
+    ("quota delete", Cluster, Destroys),
     ("quota list", Cluster, Keeps),
     ("quota set", Cluster, Keeps),
     ("reload", Host, Keeps),
