@@ -66,8 +66,8 @@ pub static ROUTES: &[HttpRoute] = &[
     ),
     HttpRoute::summary(
         "/v1/usage",
-        "Lists the largest children of a prefix under which the token may read all keys. A child that it may read only \
-         in part, and etcd's `/`, are replaced by their own children. `operator:read` adds the total of the cluster.",
+        "Lists the largest prefixes under a prefix whose keys the token may all read, and with `operator:read` also the \
+         total of the cluster.",
         &[SELECTION, &[number("limit", "The largest number of prefixes, up to 1,000. The default is 20.")], FRESH],
         READERS,
         |call, _| boxed(usage(call)),
