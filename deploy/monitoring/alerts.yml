@@ -69,7 +69,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "More than 5 % of the requests to {{ $labels.job }} fail. The logs say why."
+          summary: "More than 5 % of the requests to {{ $labels.job }} fail. The logs or quorate doctor say why."
 
       - alert: QuorateNearStorageQuota
         expr: max by (job) (quorate_stored_bytes / quorate_storage_quota_bytes) > 0.8
@@ -134,17 +134,29 @@ groups:
         annotations:
           summary: "{{ or $labels.key \"A job\" }} in {{ $labels.job }} has missed a run. See Locks in the web UI."
 
+      # Only the leader has the series of the next four alerts, so they keep firing during an election.
       # An instance with a warning still gets traffic, and maintenance is no failure.
       - alert: QuorateServiceDown
         expr: sum by (job, service_name) (quorate_service_instances{status=~"passing|warning"}) == 0 and sum by (job, service_name) (quorate_service_instances{status="critical"}) > 0
         for: 2m
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.service_name }} in {{ $labels.job }} has no healthy instance. See Services in the web UI."
 
+      # A service whose failed instances deregister themselves has no series.
+      - alert: QuorateFailedServiceGone
+        expr: max by (job, service_name) (last_over_time(quorate_service_instances{status="critical"}[1h])) > 0 unless on (job, service_name) quorate_service_instances and on (job) quorate_series_left_out
+        for: 2m
+        keep_firing_for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.service_name }} in {{ $labels.job }} has failed within the last hour, and has no instances now."
+
       - alert: QuorateLockWithoutHolder
         expr: max by (job, key) (quorate_lock_holders) == 0 and max by (job, key) (quorate_lock_queue_length) > 0
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Sessions wait for {{ $labels.key }} in {{ $labels.job }}, but nobody holds it. See Locks in the web UI."
@@ -152,11 +164,12 @@ groups:
       - alert: QuorateNearPrefixQuota
         expr: max by (job, space, prefix) (quorate_prefix_quota_used_bytes / quorate_prefix_quota_limit_bytes) >= 0.8
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: "{{ or $labels.prefix \"The whole key space\" }} ({{ $labels.space }}) in {{ $labels.job }} has used 80 % of its quota. Delete data, or raise the quota."
 
-      # The three alerts above see only what the metrics name. These two notice the rest.
+      # The four alerts above see only what the metrics name. These two notice the rest.
       - alert: QuorateFailingSeriesLeftOut
         expr: max by (job, kind) (quorate_series_left_out_failing) > 0
         for: 5m

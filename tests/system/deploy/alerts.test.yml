@@ -153,7 +153,7 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: { severity: warning, job: quorate }
-            exp_annotations: { summary: "More than 5 % of the requests to quorate fail. The logs say why." }
+            exp_annotations: { summary: "More than 5 % of the requests to quorate fail. The logs or quorate doctor say why." }
 
   - name: 90 % and 70 % of the quota
     interval: 1m
@@ -320,6 +320,26 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: quorate, service_name: down }
             exp_annotations: { summary: "down in quorate has no healthy instance. See Services in the web UI." }
+
+  - name: a service stays down during an election, a failed one deregisters itself, and a healthy one is stopped
+    interval: 1m
+    input_series:
+      - { series: 'quorate_series_left_out{job="quorate",instance="a",kind="service",cause="limit"}', values: 0x9 stale 0x9 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="down",status="passing"}', values: 0x9 stale 0x9 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="down",status="critical"}', values: 1x9 stale 1x9 }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="gone",status="critical"}', values: 0 1 stale }
+      - { series: 'quorate_service_instances{job="quorate",instance="a",service_name="stopped",status="critical"}', values: 1 0 stale }
+    alert_rule_test:
+      - alertname: QuorateServiceDown
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quorate, service_name: down }
+            exp_annotations: { summary: "down in quorate has no healthy instance. See Services in the web UI." }
+      - alertname: QuorateFailedServiceGone
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quorate, service_name: gone }
+            exp_annotations: { summary: "gone in quorate has failed within the last hour, and has no instances now." }
 
   - name: a lock stays without a holder, one passes on after its delay, and nobody wants a revoked one
     interval: 1m
