@@ -14,7 +14,7 @@ use super::etcd::{EtcdEvent, EtcdKeyRow, EtcdKeySpace, EtcdLease, RangeScan};
 use super::history::KeyHistory;
 use super::table::{Table, TableRow};
 use super::users::EtcdAuthTables;
-use super::zookeeper::{self, ZnodeChildren, ZooKeeperTree};
+use super::zookeeper::{self, ZooKeeperTree};
 use super::{Catalog, Key, KvTable, State};
 use crate::limits::CURSOR_PAGE;
 
@@ -106,11 +106,6 @@ pub fn user_names(users: &EtcdAuthTables) -> impl TableCursor<Key> + use<> {
 
 pub fn role_names(users: &EtcdAuthTables) -> impl TableCursor<Key> + use<> {
     rows(users.roles.clone(), Vec::new()).map(|(name, _)| name)
-}
-
-pub fn child_names(children: &ZnodeChildren) -> impl TableCursor<Key> + use<> {
-    let (prefix, length) = (children.prefix.clone(), children.prefix.len());
-    rows(children.rows.clone(), prefix).map(move |(key, _)| Key::from(&key.as_bytes()[length..]))
 }
 
 /// The paths of the ephemeral nodes of a session.

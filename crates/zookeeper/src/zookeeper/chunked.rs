@@ -16,8 +16,8 @@ use super::wire::opcode::{GET_CHILDREN, MULTI_READ};
 use crate::limits;
 use crate::serve::yield_now;
 use crate::state::Key;
-use crate::state::cursor::{TableCursor, child_names};
-use crate::state::zookeeper::ZooKeeperErrorCode;
+use crate::state::cursor::TableCursor;
+use crate::state::zookeeper::{ZnodeChildren, ZooKeeperErrorCode};
 use crate::store::zookeeper::ZnodeReadResult;
 
 #[derive(Clone)]
@@ -28,6 +28,8 @@ enum ReplyPiece {
     Text(Key),
     /// A row that is left out, so that a task can pause between any two rows.
     Skipped,
+    /// All elements of a list of children.
+    Names(Box<ChildNames>),
 }
 
 impl ReplyPiece {
@@ -38,11 +40,36 @@ impl ReplyPiece {
     }
 }
 
+/// The names of children, which are read in place: a piece for each would cost several times its bytes.
+#[derive(Clone)]
+struct ChildNames {
+    children: ZnodeChildren,
+    /// The last name that was visited.
+    last: Vec<u8>,
+}
+
+impl ChildNames {
+    /// Visits the next names, until `visit` returns `false` or the `rows` are used up, of which there must be one.
+    /// Returns whether more may follow.
+    fn advance(&mut self, rows: &mut usize, mut visit: impl FnMut(&[u8]) -> bool) -> bool {
+        for (name, _) in self.children.after(std::mem::take(&mut self.last)) {
+            *rows -= 1;
+            if !visit(name) || *rows == 0 {
+                self.last = name.into();
+                return true;
+            }
+        }
+        false
+    }
+}
+
 type ReplyPieces = Box<dyn Iterator<Item = ReplyPiece> + Send>;
 
 /// The rest of a frame.
 pub(super) struct LongReply {
     current: Bytes,
+    /// The list that is under way.
+    names: Option<Box<ChildNames>>,
     pieces: ReplyPieces,
 }
 
@@ -83,7 +110,7 @@ impl LongReply {
         // `head` is a frame without a body. Correct its first four bytes, the length, which does not count itself.
         let length = i32::try_from(head.0.len() - 4 + body_length).ok()?;
         head.0[..4].copy_from_slice(&length.to_be_bytes());
-        Some(LongReply { current: head.0.into(), pieces })
+        Some(LongReply { current: head.0.into(), names: None, pieces })
     }
 
     /// A chunk has about `size` bytes, or fewer if rows are left out.
@@ -97,19 +124,28 @@ impl LongReply {
         chunks.boxed()
     }
 
-    /// Adds a bounded number of pieces to `chunk`, until it has `size` bytes. Returns whether more may follow.
+    /// Adds a bounded number of rows to `chunk`, until it has `size` bytes. Returns whether more may follow.
     fn fill(&mut self, chunk: &mut JuteWriter, size: usize) -> bool {
-        for _ in 0..limits::ZOOKEEPER_LONG_LIST {
+        let mut rows = limits::ZOOKEEPER_LONG_LIST;
+        while rows > 0 {
             let taken = self.current.len().min(size.saturating_sub(chunk.0.len()));
             chunk.0.extend_from_slice(&self.current[..taken]);
             self.current.advance(taken);
             if chunk.0.len() >= size {
                 break;
             }
+            if let Some(names) = &mut self.names {
+                if !names.advance(&mut rows, |name| chunk.bytes(name).0.len() < size) {
+                    self.names = None;
+                }
+                continue;
+            }
+            rows -= 1;
             match self.pieces.next() {
                 Some(ReplyPiece::Raw(bytes)) => self.current = bytes,
                 Some(ReplyPiece::Text(text)) => _ = chunk.bytes(text.as_bytes()),
                 Some(ReplyPiece::Skipped) => {}
+                Some(ReplyPiece::Names(names)) => self.names = Some(names),
                 None => return false,
             }
         }
@@ -117,20 +153,32 @@ impl LongReply {
     }
 }
 
-/// The bytes and the number of texts. `None` above `max` bytes.
+/// The bytes, and the number of [`ReplyPiece::Text`]s. `None` above `max_bytes`.
 async fn measure(pieces: ReplyPieces, max_bytes: usize) -> Option<(usize, usize)> {
-    let (mut length, mut texts) = (0, 0);
-    for (seen, piece) in (1_usize..).zip(pieces) {
+    // `rows` counts down to the next pause.
+    let (mut length, mut texts, mut rows) = (0, 0, limits::ZOOKEEPER_LONG_LIST);
+    for piece in pieces {
         match piece {
             ReplyPiece::Raw(bytes) => length += bytes.len(),
             ReplyPiece::Text(text) => (length, texts) = (length + 4 + text.as_bytes().len(), texts + 1),
             ReplyPiece::Skipped => {}
+            ReplyPiece::Names(mut names) => {
+                while names.advance(&mut rows, |name| {
+                    length += 4 + name.len();
+                    true
+                }) {
+                    yield_now().await;
+                    rows = limits::ZOOKEEPER_LONG_LIST;
+                }
+            }
         }
         if length > max_bytes {
             return None;
         }
-        if seen.is_multiple_of(limits::ZOOKEEPER_LONG_LIST) {
+        rows -= 1;
+        if rows == 0 {
             yield_now().await;
+            rows = limits::ZOOKEEPER_LONG_LIST;
         }
     }
     Some((length, texts))
@@ -152,7 +200,8 @@ fn pieces((opcode, result): &(i32, Result<ZnodeReadResult, ZooKeeperErrorCode>),
         ZnodeReadResult::Children(children, stat) => {
             let count = ReplyPiece::of(|out| out.count(stat.children as usize));
             let stat = (*opcode != GET_CHILDREN).then(|| ReplyPiece::of(|out| out.stat(stat)));
-            Box::new(header.chain([count]).chain(child_names(children).map(ReplyPiece::Text)).chain(stat))
+            let names = ReplyPiece::Names(Box::new(ChildNames { children: children.clone(), last: Vec::new() }));
+            Box::new(header.chain([count, names]).chain(stat))
         }
         short => Box::new(header.chain([ReplyPiece::of(|out| write_result(out, *opcode, short))])),
     }

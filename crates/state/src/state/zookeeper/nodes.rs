@@ -22,14 +22,14 @@ pub(super) struct ZnodeTable {
 /// The children of a node at one moment. Taking it costs nothing, however many there are.
 #[derive(Debug, Clone)]
 pub struct ZnodeChildren {
-    pub(in crate::state) rows: Table<Znode>,
-    pub(in crate::state) prefix: Vec<u8>,
+    rows: Table<Znode>,
+    prefix: Vec<u8>,
 }
 
 impl ZnodeChildren {
     /// Their names with their rows, in the order of the names, from the first one after a name on.
-    pub fn after(&self, name: &str) -> impl Iterator<Item = (&[u8], &Arc<Znode>)> {
-        let after = [&self.prefix, name.as_bytes()].concat();
+    pub fn after(&self, name: impl AsRef<[u8]>) -> impl Iterator<Item = (&[u8], &Arc<Znode>)> {
+        let after = [&self.prefix, name.as_ref()].concat();
         let rows = self.rows.prefix(&self.prefix, Some(&after));
         rows.map(|(key, row)| (&key.as_bytes()[self.prefix.len()..], row))
     }
