@@ -15,7 +15,7 @@ SCALARS: dict[str, Json] = {
     **dict.fromkeys(["String", "str", "IpAddr", "Secret"], STRING),
     **dict.fromkeys(["u8", "u16"], {"type": "integer", "format": "int32", "minimum": 0}),
     **dict.fromkeys(["u32", "usize"], {"type": "integer", "format": "int64", "minimum": 0}),
-    **dict.fromkeys(["f64", "coordinate::Number"], {"type": "number", "format": "double"}),
+    **dict.fromkeys(["f64", "coordinate::Number", "metrics::MetricNumber"], {"type": "number", "format": "double"}),
     "u64": {"type": "integer", "format": "uint64", "minimum": 0},
     "i32": {"type": "integer", "format": "int32"},
     "i64": {"type": "integer", "format": "int64"},

@@ -61,7 +61,7 @@ pub struct Metrics<'a> {
 struct GaugeJson<'a> {
     name: &'a str,
     /// The current value.
-    value: f64,
+    value: MetricNumber,
     /// The labels of the time series.
     labels: &'a Labels,
 }
@@ -74,35 +74,72 @@ struct SampledMetricJson<'a> {
     /// The number of events.
     count: u64,
     /// For a counter, the count. For a timer, the total in seconds, or in milliseconds under Consul's names.
-    sum: f64,
+    sum: MetricNumber,
+    /// For a timer with Consul's name: the shortest recent time, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min: Option<f64>,
+    /// For a timer with Consul's name: the longest recent time, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max: Option<f64>,
+    /// For a timer with Consul's name: the mean of the recent times, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mean: Option<f64>,
     /// The labels of the time series.
     labels: &'a Labels,
 }
 
+impl<'a> SampledMetricJson<'a> {
+    fn new(name: &'a str, count: u64, sum: MetricNumber, labels: &'a Labels) -> SampledMetricJson<'a> {
+        SampledMetricJson { name, count, sum, min: None, max: None, mean: None, labels }
+    }
+}
+
+/// Under Consul's names, a whole number has no decimal point, as in Consul.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum MetricNumber {
+    Integer(u64),
+    Float(f64),
+}
+
+static NO_LABELS: Labels = Labels::new();
+
 impl<'a> Metrics<'a> {
     pub fn new(timestamp: String, families: &'a [Family]) -> Metrics<'a> {
-        let mut metrics =
-            Metrics { timestamp, gauges: Vec::new(), points: [], counters: Vec::new(), samples: Vec::new() };
+        use MetricNumber::Float;
+        let (mut gauges, mut counters, mut samples) = (Vec::new(), Vec::new(), Vec::new());
         for Family { name, figures, .. } in families {
             for (labels, figure) in figures {
-                match figure {
-                    Figure::Gauge(number) => metrics.gauges.push(GaugeJson { name, value: *number as f64, labels }),
-                    Figure::Age(age) => metrics.gauges.push(GaugeJson { name, value: age.as_secs_f64(), labels }),
-                    Figure::Counter(number) => {
-                        metrics.counters.push(SampledMetricJson { name, count: *number, sum: *number as f64, labels });
+                match *figure {
+                    Figure::Gauge(number) => gauges.push(GaugeJson { name, value: Float(number as f64), labels }),
+                    Figure::Age(age) => gauges.push(GaugeJson { name, value: Float(age.as_secs_f64()), labels }),
+                    Figure::Counter(count) => {
+                        counters.push(SampledMetricJson::new(name, count, Float(count as f64), labels));
                     }
                     Figure::Time(MeterSummary { times, took }) => {
-                        metrics.samples.push(SampledMetricJson {
-                            name,
-                            count: *times,
-                            sum: took.as_secs_f64(),
-                            labels,
-                        });
+                        samples.push(SampledMetricJson::new(name, times, Float(took.as_secs_f64()), labels));
                     }
                 }
             }
         }
-        metrics
+        Metrics { timestamp, gauges, points: [], counters, samples }
+    }
+
+    #[doc(hidden)]
+    pub fn add_consul_gauge(&mut self, name: &'a str, value: u64) {
+        self.gauges.push(GaugeJson { name, value: MetricNumber::Integer(value), labels: &NO_LABELS });
+    }
+
+    #[doc(hidden)]
+    pub fn add_consul_counter(&mut self, name: &'a str, count: u64) {
+        self.counters.push(SampledMetricJson::new(name, count, MetricNumber::Integer(count), &NO_LABELS));
+    }
+
+    /// All times are in milliseconds.
+    #[doc(hidden)]
+    pub fn add_consul_timer(&mut self, name: &'a str, count: u64, sum: f64, [min, max, mean]: [f64; 3]) {
+        let total = SampledMetricJson::new(name, count, MetricNumber::Float(sum), &NO_LABELS);
+        self.samples.push(SampledMetricJson { min: Some(min), max: Some(max), mean: Some(mean), ..total });
     }
 }
 

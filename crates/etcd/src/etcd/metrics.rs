@@ -12,11 +12,10 @@ use super::status::GrpcCode;
 use super::{EtcdService, short_id};
 use crate::api::metrics::Labels;
 use crate::meter::LatencyMeter;
-use crate::opaque::Opaque;
 use crate::state::State;
 use crate::sync::{Mutex, MutexExt};
 use crate::telemetry::metrics::MetricValue::{self, Counter, Gauge, Times};
-use crate::telemetry::metrics::{MetricFamily, MetricsRegistry, process};
+use crate::telemetry::metrics::{MetricFamily, process, to_prometheus};
 
 #[derive(Default)]
 pub(super) struct EtcdCounters {
@@ -104,10 +103,8 @@ pub(super) fn collect(service: &EtcdService) -> Vec<MetricFamily> {
 }
 
 /// In the text format of Prometheus.
-pub(super) fn page(service: Opaque<EtcdService>) -> String {
-    let registry = MetricsRegistry::default();
-    registry.register(move || with_names_of_etcd(&service));
-    registry.prometheus()
+pub(super) fn page(service: &EtcdService) -> String {
+    to_prometheus(with_names_of_etcd(service))
 }
 
 fn with_names_of_etcd(service: &EtcdService) -> Vec<MetricFamily> {

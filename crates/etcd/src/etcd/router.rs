@@ -451,7 +451,7 @@ async fn metrics_page(call: &EtcdCall, head: &Parts) -> Response<Body> {
     let audited = call.service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
     let response = match call.authorize(&[Permission::Agent(AccessLevel::Read)], ConfirmWithLeader::IfPossible).await {
         Ok(()) => {
-            let page = metrics::page(call.service.clone());
+            let page = metrics::page(&call.service);
             Response::builder().header(CONTENT_TYPE, PROMETHEUS).body(page.into()).unwrap_or_default()
         }
         Err(status) => {

@@ -5,9 +5,8 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use serde_json::json;
-
 use super::{MetricFamily, MetricValue};
+use crate::api::metrics::Metrics;
 use crate::config::Telemetry;
 use crate::meter::MeterDistribution;
 
@@ -47,6 +46,7 @@ const APPLY: &str = "raft.apply";
 pub struct ConsulMetric {
     /// Without the prefix.
     pub name: &'static str,
+    full_name: String,
     help: &'static str,
     pub reading: ConsulMetricValue,
 }
@@ -74,7 +74,8 @@ pub fn renamed(metrics: &[MetricFamily], settings: &Telemetry) -> Vec<ConsulMetr
                 ConsulMetricValue::Gauge(samples.iter().filter_map(|(_, value)| seconds(value)).min()?)
             }
         };
-        settings.allows(&prefixed(settings, name)).then_some(ConsulMetric { name, help, reading })
+        let full_name = prefixed(settings, name);
+        settings.allows(&full_name).then_some(ConsulMetric { name, full_name, help, reading })
     };
     NAMES.iter().filter_map(one).collect()
 }
@@ -100,7 +101,7 @@ pub fn millis(time: Duration) -> f64 {
 /// A timer is a summary in milliseconds, with the quantiles of its last times. The library has no summaries.
 pub fn prometheus(all: &[ConsulMetric], settings: &Telemetry) -> String {
     let mut text = String::new();
-    for ConsulMetric { name, help, reading } in all {
+    for ConsulMetric { name, help, reading, .. } in all {
         let name = prometheus_name(settings, name);
         let mut line = |words: std::fmt::Arguments<'_>| text.write_fmt(words).expect("a String takes every text");
         line(format_args!("# HELP {name} {help}\n# TYPE {name} "));
@@ -123,25 +124,18 @@ pub fn prometheus(all: &[ConsulMetric], settings: &Telemetry) -> String {
 }
 
 /// Adds them to the lists of the JSON.
-pub fn extend_json(document: &mut serde_json::Value, all: &[ConsulMetric], settings: &Telemetry) {
-    for ConsulMetric { name, reading, .. } in all {
-        let name = prefixed(settings, name);
-        let (list, entry) = match reading {
-            ConsulMetricValue::Gauge(number) => ("Gauges", json!({"Name": name, "Value": number, "Labels": {}})),
-            ConsulMetricValue::Counter(number) => {
-                ("Counters", json!({"Name": name, "Count": number, "Sum": number, "Labels": {}}))
-            }
+pub fn extend_json<'a>(document: &mut Metrics<'a>, all: &'a [ConsulMetric]) {
+    for ConsulMetric { full_name, reading, .. } in all {
+        match reading {
+            ConsulMetricValue::Gauge(number) => document.add_consul_gauge(full_name, *number),
+            ConsulMetricValue::Counter(number) => document.add_consul_counter(full_name, *number),
             ConsulMetricValue::Timer(times) => {
-                let recent = || times.recent.iter().copied();
-                let [min, max] = [recent().min(), recent().max()].map(|time| millis(time.unwrap_or_default()));
-                let (count, sum) = (times.total.times, millis(times.total.took));
-                let mean = millis(recent().sum()) / times.recent.len().max(1) as f64;
-                (
-                    "Samples",
-                    json!({"Name": name, "Count": count, "Sum": sum, "Min": min, "Max": max, "Mean": mean, "Labels": {}}),
-                )
+                let recent = times.recent.iter();
+                let min = millis(recent.clone().min().copied().unwrap_or_default());
+                let max = millis(recent.clone().max().copied().unwrap_or_default());
+                let mean = millis(recent.sum()) / times.recent.len().max(1) as f64;
+                document.add_consul_timer(full_name, times.total.times, millis(times.total.took), [min, max, mean]);
             }
-        };
-        document[list].as_array_mut().into_iter().for_each(|list| list.push(entry.clone()));
+        }
     }
 }

@@ -22,7 +22,7 @@ use prometheus_client::metrics::{MetricType, histogram};
 
 use crate::api::metrics::{Family, Figure, Labels};
 use crate::meter::{BOUNDS, LatencyMeter, MeterDistribution, MeterSummary};
-use crate::sync::{Mutex, MutexExt, MutexGuard};
+use crate::sync::{Mutex, MutexExt};
 
 /// Upper bounds of the buckets of latency histograms, in seconds: from a read in memory to a write that waits for an
 /// election. Each bucket adds a time series for every route in use.
@@ -31,48 +31,28 @@ const LATENCY_BUCKETS: [f64; 16] =
 
 /// All metrics of one node. Nodes in the same process share nothing.
 #[derive(Default)]
-pub struct MetricsRegistry(Mutex<RegisteredMetrics>);
+pub struct MetricsRegistry(Mutex<Vec<MetricsCollector>>);
 
-#[derive(Default)]
-struct RegisteredMetrics {
-    prometheus: prometheus_client::registry::Registry,
-    /// The same collectors, for the JSON. The library gives its values only to its own encoders.
-    collectors: Vec<Arc<MetricsCollector>>,
-}
+type MetricsCollector = Box<dyn Fn() -> Vec<MetricFamily> + Send + Sync>;
 
 impl MetricsRegistry {
     /// Adds the metrics that `collect` returns. It runs for each request for the metrics, and must not wait.
     pub fn register(&self, collect: impl Fn() -> Vec<MetricFamily> + Send + Sync + 'static) {
-        let collector = Arc::new(MetricsCollector(Box::new(collect)));
-        let mut registered = self.lock();
-        registered.prometheus.register_collector(Box::new(collector.clone()));
-        registered.collectors.push(collector);
-    }
-
-    /// All metrics in the format that [`PROMETHEUS`](crate::api::metrics::PROMETHEUS) names.
-    pub fn prometheus(&self) -> String {
-        let mut text = String::new();
-        prometheus_text::encode(&mut text, &self.lock().prometheus).expect("a String takes every text");
-        text
-    }
-
-    /// All metrics as the JSON shows them: of a histogram only the count and the sum.
-    pub fn families(&self) -> Vec<Family> {
-        let family = |MetricFamily { name, help, samples }| {
-            let figures = samples.into_iter().map(|(labels, value): (Labels, MetricValue)| (labels, value.figure()));
-            Family { name, help, figures: figures.collect() }
-        };
-        self.collect().into_iter().map(family).collect()
+        self.0.locked().push(Box::new(collect));
     }
 
     /// The current values of all metrics.
     pub fn collect(&self) -> Vec<MetricFamily> {
-        self.lock().collectors.iter().flat_map(|collector| collector.0()).collect()
+        self.0.locked().iter().flat_map(|collect| collect()).collect()
     }
+}
 
-    fn lock(&self) -> MutexGuard<'_, RegisteredMetrics> {
-        self.0.locked()
-    }
+/// Metrics in the format that [`PROMETHEUS`](crate::api::metrics::PROMETHEUS) names.
+pub fn to_prometheus(metrics: Vec<MetricFamily>) -> String {
+    let (mut registry, mut text) = (prometheus_client::registry::Registry::default(), String::new());
+    registry.register_collector(Box::new(CollectedMetrics(metrics)));
+    prometheus_text::encode(&mut text, &registry).expect("a String takes every text");
+    text
 }
 
 /// The current values of all series with one name.
@@ -89,6 +69,12 @@ impl MetricFamily {
     /// A metric without labels.
     pub fn one(name: &'static str, help: &'static str, value: MetricValue) -> MetricFamily {
         MetricFamily { name, help, samples: vec![(Labels::new(), value)] }
+    }
+
+    /// As the JSON shows it: of a histogram only the count and the sum.
+    pub fn into_json(self) -> Family {
+        let figures = self.samples.into_iter().map(|(labels, value)| (labels, value.figure()));
+        Family { name: self.name, help: self.help, figures: figures.collect() }
     }
 }
 
@@ -186,17 +172,18 @@ impl LatencyHistogram {
     }
 }
 
-struct MetricsCollector(Box<dyn Fn() -> Vec<MetricFamily> + Send + Sync>);
+/// The library encodes only what a collector gives it.
+struct CollectedMetrics(Vec<MetricFamily>);
 
-impl fmt::Debug for MetricsCollector {
+impl fmt::Debug for CollectedMetrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Collector").finish_non_exhaustive()
     }
 }
 
-impl prometheus_client::collector::Collector for MetricsCollector {
+impl prometheus_client::collector::Collector for CollectedMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        for MetricFamily { name, help, samples } in self.0() {
+        for MetricFamily { name, help, samples } in &self.0 {
             let Some((_, first)) = samples.first() else { continue };
             // The library appends `_total` to the name of a counter.
             let stem = name.strip_suffix("_total");
@@ -207,7 +194,8 @@ impl prometheus_client::collector::Collector for MetricsCollector {
             );
             let mut family = encoder.encode_descriptor(stem.unwrap_or(name), help, None, first.metric_type())?;
             for (labels, value) in samples {
-                value.encode(family.encode_family(&Vec::from_iter(labels))?)?;
+                let labels = Vec::from_iter(labels.iter().map(|(name, text)| (*name, text.as_str())));
+                value.encode(family.encode_family(&labels)?)?;
             }
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! Tests of the registry.
 
 use super::*;
-use crate::api::metrics::PROMETHEUS;
+use crate::api::metrics::{Metrics, PROMETHEUS};
 
 #[test]
 fn prometheus_gets_each_metric_with_its_type_and_escaped_labels() {
@@ -37,7 +37,7 @@ took_bucket{le="+Inf"} 3
 took_sum 1.5
 took_count 3
 "#;
-    assert_eq!(registry.prometheus(), expected);
+    assert_eq!(to_prometheus(registry.collect()), expected);
     assert_eq!(prometheus_text::CONTENT_TYPE, PROMETHEUS);
 }
 
@@ -49,7 +49,7 @@ fn a_histogram_has_buckets_for_prometheus_and_its_total_in_the_json() {
     for millis in [250, 500, 60_000] {
         latency.observe(Duration::from_millis(millis));
     }
-    let text = registry.prometheus();
+    let text = to_prometheus(registry.collect());
     for line in [
         r#"took_bucket{le="0.1"} 0"#,
         r#"took_bucket{le="0.25"} 1"#,
@@ -61,5 +61,28 @@ fn a_histogram_has_buckets_for_prometheus_and_its_total_in_the_json() {
         assert!(text.lines().any(|written| written == line), "{line} is not in\n{text}");
     }
     let total = MeterSummary { times: 3, took: Duration::from_millis(60_750) };
-    assert_eq!(registry.families(), [Family::one("took", "Time.", Figure::Time(total))]);
+    assert_eq!(registry.collect().remove(0).into_json(), Family::one("took", "Time.", Figure::Time(total)));
+}
+
+#[test]
+fn consuls_names_follow_ours_in_the_json_and_their_whole_numbers_have_no_point() {
+    let meter = LatencyMeter::default();
+    for millis in [1, 4] {
+        meter.add(Duration::from_millis(millis));
+    }
+    let collected = [
+        MetricFamily::one("quorate_keys", "", MetricValue::Gauge(7)),
+        MetricFamily::one("quorate_raft_commit_seconds", "", MetricValue::times(&meter)),
+    ];
+    let renamed = consul::renamed(&collected, &Default::default());
+    let families = collected.map(MetricFamily::into_json);
+    let mut document = Metrics::new("now".into(), &families);
+    consul::extend_json(&mut document, &renamed);
+    let expected = r#"{"Timestamp":"now",
+        "Gauges":[{"Name":"quorate_keys","Value":7.0,"Labels":{}},{"Name":"consul.state.kv_entries","Value":7,"Labels":{}}],
+        "Points":[],
+        "Counters":[{"Name":"consul.raft.apply","Count":2,"Sum":2,"Labels":{}}],
+        "Samples":[{"Name":"quorate_raft_commit_seconds","Count":2,"Sum":0.005,"Labels":{}},
+        {"Name":"consul.raft.commitTime","Count":2,"Sum":5.0,"Min":1.0,"Max":4.0,"Mean":2.5,"Labels":{}}]}"#;
+    assert_eq!(serde_json::to_string(&document).unwrap(), expected.replace([' ', '\n'], ""));
 }

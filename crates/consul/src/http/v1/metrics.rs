@@ -26,9 +26,9 @@ use crate::opaque::Opaque;
 use crate::state::catalog::CheckStatus;
 use crate::telemetry::log;
 use crate::telemetry::metrics::MetricValue::{Counter, Gauge};
-use crate::telemetry::metrics::consul::{self, ConsulMetric};
+use crate::telemetry::metrics::consul;
 use crate::telemetry::metrics::statsd::StatsdSink;
-use crate::telemetry::metrics::{MetricFamily, MetricValue, process, server};
+use crate::telemetry::metrics::{MetricFamily, MetricValue, process, server, to_prometheus};
 
 /// How often metrics are sent to statsd.
 const STATSD_PERIOD: Duration = Duration::from_secs(2);
@@ -51,21 +51,23 @@ pub static ROUTES: &[HttpRoute] = &[HttpRoute {
 
 /// `GET /v1/agent/metrics`
 pub async fn get(call: HttpCall) -> HandlerResult {
-    let (registry, settings) = (&call.context.metrics, &call.context.config.telemetry);
-    // Both formats have the registry's metrics, and then those that Consul has too, under Consul's names.
-    let consul_metrics = collect_consul_metrics(&call.context).await;
+    let settings = &call.context.config.telemetry;
+    refresh_autopilot(&call.context).await;
     let named = named_metrics::collect(&call).await?;
+    // Both formats have the registry's metrics, and then those that Consul has too, under Consul's names.
+    let native = call.context.metrics.collect();
+    let consul_metrics = consul::renamed(&native, settings);
     if call.query.text("format").as_deref() == Some("prometheus") || is_prometheus(&call.head.headers) {
         let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(metrics::PROMETHEUS))]);
-        let text = consul::extend_prometheus(registry.prometheus(), consul_metrics, settings) + &named.prometheus();
+        let text = consul::extend_prometheus(to_prometheus(native), consul_metrics, settings) + &to_prometheus(named);
         return Ok(reply::whole(&call.head.headers, headers, text.into()));
     }
     // `2006-01-02 15:04:05 +0000 UTC`, as Go prints a time.
     let now = log::timestamp(call.context.world.clock.wall()).replace('T', " ");
     let now = format!("{} +0000 UTC", now.split('.').next().unwrap_or_default());
-    let families = [registry.families(), named.families()].concat();
-    let mut body = serde_json::to_value(Metrics::new(now, &families)).unwrap_or_default();
-    consul::extend_json(&mut body, &consul_metrics, settings);
+    let families = Vec::from_iter(native.into_iter().chain(named).map(MetricFamily::into_json));
+    let mut body = Metrics::new(now, &families);
+    consul::extend_json(&mut body, &consul_metrics);
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }
 
@@ -78,8 +80,8 @@ pub struct AutopilotMetrics {
     contacts: LatencyMeter,
 }
 
-/// The metrics with Consul's names. Asks autopilot first, because a collector must not wait.
-async fn collect_consul_metrics(context: &HttpContext) -> Vec<ConsulMetric> {
+/// Asks autopilot before the metrics are collected, because a collector must not wait.
+async fn refresh_autopilot(context: &HttpContext) {
     if let Some(store) = context.backend.store() {
         let pending = async { if store.metrics().raft.leads { store.health().await.ok() } else { None } };
         let conditions = context.world.timeout(METRICS_WAIT, pending).await.flatten();
@@ -88,13 +90,13 @@ async fn collect_consul_metrics(context: &HttpContext) -> Vec<ConsulMetric> {
         }
         context.autopilot.health.store(conditions.map(|all| Arc::new((all_healthy(&all), tolerance(&all)))));
     }
-    consul::renamed(&context.metrics.collect(), &context.config.telemetry)
 }
 
 /// Sends the metrics until the server stops.
 async fn push(context: Opaque<HttpContext>, mut sinks: Vec<StatsdSink>) {
     while context.world.timeout(STATSD_PERIOD, context.stopped()).await.is_none() {
-        let consul_metrics = collect_consul_metrics(&context).await;
+        refresh_autopilot(&context).await;
+        let consul_metrics = consul::renamed(&context.metrics.collect(), &context.config.telemetry);
         for sink in &mut sinks {
             sink.send(&context.world, &consul_metrics, &context.config.telemetry).await;
         }

@@ -22,7 +22,7 @@ use crate::http::server::reply::HttpError;
 use crate::limits::INLINE_ROWS;
 use crate::state::{Key, State};
 use crate::store::authorized::PrefixViewer;
-use crate::telemetry::metrics::{MetricFamily, MetricsRegistry};
+use crate::telemetry::metrics::MetricFamily;
 
 /// How long a scrape waits for the leader's series. Prometheus gives up after 10 s, and would lose all other metrics too.
 const LEADER_SERIES_WAIT: Duration = Duration::from_secs(5);
@@ -49,10 +49,10 @@ impl ScrapeView {
     }
 }
 
-/// A registry for this request alone. It is empty on a client agent.
-pub(super) async fn collect(call: &HttpCall) -> Result<MetricsRegistry, HttpError> {
-    let registry = MetricsRegistry::default();
-    let DataBackend::Server(store) = &call.context.backend else { return Ok(registry) };
+/// The series for this request. A client agent has none.
+pub(super) async fn collect(call: &HttpCall) -> Result<Vec<MetricFamily>, HttpError> {
+    let mut families = Vec::new();
+    let DataBackend::Server(store) = &call.context.backend else { return Ok(families) };
     let state = store.unchecked().read_local(State::clone);
     let view = Arc::new(ScrapeView {
         authorizer: store.local_authorizer(&call.caller).ok(),
@@ -65,7 +65,7 @@ pub(super) async fn collect(call: &HttpCall) -> Result<MetricsRegistry, HttpErro
     if runs > 0 {
         let (view, now) = (view.clone(), call.context.world.clock.wall().0);
         let jobs = call.offload().run_if(call.is_long(runs), move || jobs::select(&view, now)).await?;
-        registry.register(move || jobs.families());
+        families.extend(jobs.families());
     }
 
     // If an overloaded leader leaves all of them out, the supplied alerts notice that.
@@ -73,10 +73,10 @@ pub(super) async fn collect(call: &HttpCall) -> Result<MetricsRegistry, HttpErro
         let (offload, is_long) = (call.offload(), call.is_long(LeaderSeries::rows(&view.state)));
         let pending = offload.run_if(is_long, move || LeaderSeries::select(&view));
         if let Some(Ok(series)) = call.context.world.timeout(LEADER_SERIES_WAIT, pending).await {
-            registry.register(move || series.families());
+            families.extend(series.families());
         }
     }
-    Ok(registry)
+    Ok(families)
 }
 
 /// The series that are many, so that only one server exports them.

@@ -66,15 +66,27 @@ pub fn describe(dir: &Path) -> io::Result<Machine> {
 }
 
 pub fn usage() -> Option<Usage> {
-    let status = BTreeMap::from_iter(pairs(&read_text("/proc/self/status").ok()?, ':'));
-    let number = |name: &str| status.get(name)?.trim_end_matches(" kB").parse::<u64>().ok();
+    let status = read_text("/proc/self/status").ok()?;
+    let number = |name: &str| {
+        let value = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+        value.trim().trim_end_matches(" kB").parse::<u64>().ok()
+    };
     Some(Usage {
         cpu: own_cpu(),
         resident: number("VmRSS")? * 1024,
         anonymous: number("RssAnon")? * 1024,
         threads: number("Threads")?,
-        open_files: fs::read_dir("/proc/self/fd").ok()?.count() as u64,
+        open_files: count_open_files().ok()?,
     })
+}
+
+/// Since Linux 6.2, the size of this directory is the number of its entries. Listing them takes time for each connection.
+fn count_open_files() -> io::Result<u64> {
+    const DIRECTORY: &str = "/proc/self/fd";
+    match fs::metadata(DIRECTORY)?.len() {
+        0 => Ok(fs::read_dir(DIRECTORY)?.count() as u64),
+        count => Ok(count),
+    }
 }
 
 /// The lines that consist of a name and a value.
