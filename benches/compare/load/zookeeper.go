@@ -12,11 +12,12 @@ import (
 
 // Operations and constants of ZooKeeper's wire protocol.
 const (
-	opCreate  = 1
-	opGetData = 4
-	opSetData = 5
-	opSync    = 9
-	opPing    = 11
+	opCreate      = 1
+	opGetData     = 4
+	opSetData     = 5
+	opGetChildren = 8
+	opSync        = 9
+	opPing        = 11
 
 	pingXid        = -2
 	allPermissions = 31
@@ -40,8 +41,8 @@ type Session struct {
 	reply  []byte
 }
 
-// zookeeperClients opens one session for each client. The methods are CREATE, PUT (setData), GET (getData), PING, and
-// SYNC-GET, which sends sync and getData together.
+// zookeeperClients opens one session for each client. The methods are CREATE, PUT (setData), GET (getData), CHILDREN,
+// PING, and SYNC-GET, which sends sync and getData together.
 func zookeeperClients(load *Load) Dialer {
 	return func(number int) (Client, error) {
 		session, err := openSession(cycle(load.Addresses, number))
@@ -55,6 +56,8 @@ func zookeeperClients(load *Load) Dialer {
 				return session.call(session.request(opSetData, path).bytes(load.body(n)).int(anyVersion))
 			case "SYNC-GET":
 				return session.call(session.request(opSync, path), session.getData(path))
+			case "CHILDREN":
+				return session.call(append(session.request(opGetChildren, path), 0)) // Sets no watch.
 			case "PING":
 				return session.call(Record{}.int(pingXid).int(opPing))
 			default:

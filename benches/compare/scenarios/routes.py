@@ -46,6 +46,8 @@ ROUTES = {
     "summary/services?limit=10": "large",
     "status/leader": ":8300",
 }
+# The same for the routes that a program's token may not read.
+OPERATOR_ROUTES = {"agent/metrics": "quorate_keys", "snapshot": ""}
 
 
 def reverse(address: str) -> str:
@@ -88,6 +90,8 @@ def populate(bench: Bench, cluster: Agents, scale: int) -> dict[str, Load]:
     for route, expected in ROUTES.items():
         path = f"/v1/{route.replace('SESSION', session)}{'&' if '?' in route else '?'}n={{n}}"
         loads[f"`{route.replace('%22', chr(34))}`"] = cluster.http([path], expect=expected)
+    for route, expected in OPERATOR_ROUTES.items():
+        loads[f"`{route}`"] = cluster.http([f"/v1/{route}"], expect=expected, tokens=[cluster.management_token])
     for case, (record_type, name) in questions(scale).items():
         loads[f"DNS: {case}"] = cluster.dns(record_type, [name], CLIENTS)
     return {case: replace(load, clients=CLIENTS) for case, load in loads.items()}

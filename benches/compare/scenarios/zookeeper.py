@@ -1,6 +1,7 @@
 """ZooKeeper's protocol: one load generator against quorate and against ZooKeeper, and the memory of many nodes."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from harness.bench import Bench
 from harness.cluster import Cluster
@@ -12,6 +13,7 @@ from scenarios.etcd import with_ratio
 from scenarios.stores import JVM_WARM_UP
 
 PORT = 2181
+CHILDREN = 50_000
 SIZES = {"nodes": 1_000_000, "bytes": 100}
 
 
@@ -24,6 +26,10 @@ def reads(cluster: Cluster) -> Load:
     return requests(cluster, "SYNC-GET" if isinstance(cluster, ZooKeeper) else "GET", KEYS)
 
 
+def children(cluster: Cluster) -> Load:
+    return replace(requests(cluster, "CHILDREN", ["parent"]), clients=1)
+
+
 def run(bench: Bench) -> None:
     count, size = bench.sizes["nodes"], bench.sizes["bytes"]
     bench.report.note(
@@ -32,6 +38,7 @@ def run(bench: Bench) -> None:
         f"znodes of {VALUE_BYTES} bytes. The CPU time is the sum over all servers.\n\n"
         "Each system is measured with its most consistent read. In quorate that is `getData`, which is linearizable. "
         "In ZooKeeper it is `sync` and `getData`, sent together, which gives a weaker guarantee.\n\n"
+        "One session lists the children of a znode, without `sync`.\n\n"
         f"To measure memory, the clients create {count:,} znodes of {size} bytes. The table shows the median of the "
         "three servers' resident memory. ZooKeeper runs with the JVM's default settings."
     )
@@ -48,6 +55,12 @@ def run(bench: Bench) -> None:
             "write": bench.compare(clusters, "write", lambda c: requests(c, "PUT", KEYS)),
             "read": bench.compare(clusters, "read", reads),
         }
+        for cluster in clusters:
+            bench.fill(cluster, "a parent", requests(cluster, "CREATE", ["parent"], 1))
+            bench.fill(cluster, "its children", requests(cluster, "CREATE", keys(CHILDREN, "parent/n-"), 1))
+            bench.warm_up(cluster, "children", children(cluster), JVM_WARM_UP if cluster in others else 1)
+            cluster.rest()
+        figures[f"list of {CHILDREN:,} children"] = bench.compare(clusters, "children", children)
         memory = {}
         for cluster in clusters:
             bench.fill(cluster, f"{count:,} nodes", requests(cluster, "CREATE", keys(count, "many-"), size))
