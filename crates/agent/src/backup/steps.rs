@@ -55,7 +55,7 @@ pub struct AsyncBackupEncoder {
 impl AsyncBackupEncoder {
     /// Makes the first pass over the state. `progress` is called after each step.
     pub async fn new(world: &World, backup: Box<BackupSource>, progress: impl Fn()) -> Result<AsyncBackupEncoder> {
-        let mut sizer = BlockingStepper::new(world, BackupSizer::new(backup.state, backup.origin));
+        let mut sizer = BlockingStepper::new(world, BackupSizer::with_file_size(backup.state, backup.origin, 0));
         while sizer.step(BackupSizer::step).await? {
             progress();
         }
@@ -64,7 +64,7 @@ impl AsyncBackupEncoder {
             let (bytes, limit) = (encoder.plain_size(), limits::MAX_ARCHIVE);
             tracing::error!(bytes, limit, "this backup is larger than a restore accepts: delete data");
         }
-        Ok(AsyncBackupEncoder { size: encoder.size(), inner: BlockingStepper::new(world, encoder) })
+        Ok(AsyncBackupEncoder { size: encoder.size().unwrap_or_default(), inner: BlockingStepper::new(world, encoder) })
     }
 
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>> {

@@ -313,14 +313,45 @@ fn the_size_is_known_before_the_first_byte_and_only_what_shrinks_is_compressed()
             Command::KvSet { key: Key::from(&[b'z', number][..]), value: value.into(), flags: 0, cas: None },
         );
     }
-    let encoder = BackupSizer::new(state.backup(), origin()).finish().unwrap();
-    let (size, pieces) = (encoder.size(), Vec::from_iter(encoder));
+    let encoder = BackupSizer::with_file_size(state.backup(), origin(), 0).finish().unwrap();
+    let (size, pieces) = (encoder.size().unwrap(), Vec::from_iter(encoder));
     assert!(pieces.iter().all(|piece| piece.len() < MIB + KIB));
     let file = pieces.concat();
     assert_eq!(file.len() as u64, size);
     assert!((2_400_000..2_450_000).contains(&size), "{size}");
     assert_eq!(unzip(&file).len(), 3);
     assert_eq!(read(&mut &file[..]).unwrap().state.digest(), state.backup().digest());
+}
+
+#[test]
+fn the_file_is_the_same_however_much_of_it_is_kept() {
+    let state = state(7, 400_000);
+    let file = packed(&state);
+    assert_eq!(read(&mut &file[..]).unwrap().state.digest(), state.digest());
+    for max_kept_bytes in [0, file.len() / 2, usize::MAX] {
+        let encoder = BackupSizer::with_file_size(state.clone(), origin(), max_kept_bytes).finish().unwrap();
+        assert_eq!(encoder.size(), Some(file.len() as u64));
+        assert!(Vec::from_iter(encoder).concat() == file, "with {max_kept_bytes} bytes kept");
+    }
+}
+
+#[test]
+#[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions counts visits")]
+fn a_part_is_compressed_twice_only_for_a_download_that_cannot_keep_it() {
+    let state = state(7, 400_000);
+    let visits = |max_kept_bytes: Option<usize>| {
+        let before = quorate_base::visits::total();
+        let sizer = match max_kept_bytes {
+            Some(bytes) => BackupSizer::with_file_size(state.clone(), origin(), bytes),
+            None => BackupSizer::new(state.clone(), origin()),
+        };
+        sizer.finish().unwrap().for_each(drop);
+        quorate_base::visits::total() - before
+    };
+    let [file, unkept, bounded, kept] = [None, Some(0), Some(packed(&state).len() / 2), Some(usize::MAX)].map(visits);
+    assert_eq!(unkept, file + 4, "each of the four parts is compressed again");
+    assert!(kept <= unkept / 2 + 1, "{kept} visits are not half of {unkept}");
+    assert!(kept < bounded && bounded < unkept, "{bounded} visits are not between {kept} and {unkept}");
 }
 
 #[test]
