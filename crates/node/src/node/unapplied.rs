@@ -41,7 +41,7 @@ impl UnappliedEntries {
             // This parses every filter and pattern, so it runs on another thread.
             let search = move || {
                 let entries = KINDS.into_iter().flat_map(|kind| table.of_kind(kind));
-                entries.filter_map(|parsed| describe(&parsed.entry)).collect()
+                entries.filter_map(|parsed| describe(&parsed.entry())).collect()
             };
             if let Ok(causes) = world.blocking(search).await {
                 *self = UnappliedEntries { searched: Some(version), next_search: now + SEARCH_INTERVAL, causes };

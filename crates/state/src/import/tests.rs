@@ -257,7 +257,7 @@ fn of_two_intentions_with_the_same_names_the_higher_precedence_counts() {
         let mut records = [intention("default", 8, high), intention("*", 7, low)];
         for _ in 0..2 {
             records.reverse();
-            let all = Vec::from_iter(restored(&records).0.config().intentions().map(ToString::to_string));
+            let all = Vec::from_iter(restored(&records).0.config().intentions().map(|intention| intention.to_string()));
             assert_eq!(all, [format!("* => db ({high})")]);
         }
     }
@@ -306,7 +306,10 @@ fn entries_lose_what_quorate_lacks_and_none_stays_without_what_it_needs() {
     let left_out = noted(&report, "config entries not imported");
     assert_eq!(left_out, ["service-resolver/b", "service-splitter/plain", "service-resolver/a"]);
     assert_eq!(noted(&report, "intentions deny"), ["web => plain"]);
-    assert_eq!(Vec::from_iter(state.config().intentions().map(ToString::to_string)), ["web => plain (deny)"]);
+    assert_eq!(
+        Vec::from_iter(state.config().intentions().map(|intention| intention.to_string())),
+        ["web => plain (deny)"]
+    );
 
     apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version: 8, new: true })).unwrap();
     let entry =
@@ -349,9 +352,9 @@ fn intentions_and_config_entries_are_taken_over_and_never_allow_more() {
         entry("service-defaults", json!({"Name": "web", "Protocol": "http", "Unknown": null, "ModifyIndex": 9})),
         entry("ingress-gateway", json!({"Name": "in"})),
     ]);
-    let all = Vec::from_iter(state.config().intentions().map(ToString::to_string));
+    let all = Vec::from_iter(state.config().intentions().map(|intention| intention.to_string()));
     assert_eq!(all, ["* => Queue (deny)", "web => admin (deny)", "api => db (allow)", "web => db (allow)"], "{report}");
-    assert_eq!(state.config().get("service-defaults", "web").unwrap().entry.protocol(), Some("http"));
+    assert_eq!(state.config().get("service-defaults", "web").unwrap().entry().protocol(), Some("http"));
     assert_eq!((report.imported["intentions"], report.imported["config entries"], report.notes.len()), (4, 1, 4));
     assert_eq!(state.config().intentions_to("queue").count(), 1, "a denial holds for every spelling");
 }

@@ -5,6 +5,10 @@
 //!
 //! Start at [`ConfigChange`].
 
+mod parsed;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -19,9 +23,11 @@ use super::{CommandExecution, Key, WatchSubject};
 use crate::api::config_entry::{
     ConfigEntry, GLOBAL, PROXY_DEFAULTS, Requirement, SERVICE_DEFAULTS, SERVICE_INTENTIONS, SERVICE_RESOLVER, is_http,
 };
-use crate::api::intention::{ALLOW, ANY, Intention, Source};
+use crate::api::intention::{ALLOW, ANY, Source};
 use crate::codec::stored;
 use crate::limits::{MAX_CONFIG_ENTRY, MAX_NAME};
+
+pub use parsed::{IntentionRef, ParsedConfigEntry};
 
 /// An entry as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,16 +104,6 @@ impl ConfigChange {
     }
 }
 
-/// An entry as reads need it.
-#[derive(Debug, PartialEq)]
-pub struct ParsedConfigEntry {
-    pub entry: ConfigEntry,
-    /// The revisions that have created it and changed it last.
-    pub indexes: (u64, u64),
-    /// By precedence.
-    pub intentions: Vec<Intention>,
-}
-
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct ConfigTable {
     pub(super) rows: Table<ConfigRow>,
@@ -119,6 +115,8 @@ pub struct ConfigTable {
     spellings: OrdSet<(String, String)>,
     /// The keys of the entries, by what they mention.
     mentions: OrdSet<(ConfigEntryReference, Key)>,
+    /// How many mentions of an id are not its first. No change adds one, but an entry that was copied can.
+    repeated_ids: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -130,20 +128,24 @@ enum ConfigEntryReference {
     Required(Key),
 }
 
-impl ParsedConfigEntry {
-    fn mentions(&self) -> BTreeSet<ConfigEntryReference> {
-        let mut mentions = BTreeSet::new();
-        for Intention { id, source_name, .. } in
-            self.intentions.iter().filter(|_| self.entry.kind == SERVICE_INTENTIONS)
-        {
-            mentions.insert(ConfigEntryReference::Source(source_name.as_str().into()));
-            mentions.extend((!id.is_empty()).then(|| ConfigEntryReference::IntentionId(id.as_str().into())));
+/// The mentions of an entry, if it had only these of its intentions.
+fn mentions_of<'a>(
+    entry: &ParsedConfigEntry,
+    intentions: impl IntoIterator<Item = IntentionRef<'a>>,
+) -> BTreeSet<ConfigEntryReference> {
+    let mut mentions = BTreeSet::new();
+    if entry.kind() == SERVICE_INTENTIONS {
+        for intention in intentions {
+            mentions.insert(ConfigEntryReference::Source(intention.source_name.as_str().into()));
+            if !intention.id.is_empty() {
+                mentions.insert(ConfigEntryReference::IntentionId(intention.id.as_str().into()));
+            }
         }
-        for Requirement::Http { service } | Requirement::Subset { service, .. } in self.entry.requirements() {
-            mentions.insert(ConfigEntryReference::Required(service.as_str().into()));
-        }
-        mentions
     }
+    for Requirement::Http { service } | Requirement::Subset { service, .. } in entry.requirements() {
+        mentions.insert(ConfigEntryReference::Required(service.as_str().into()));
+    }
+    mentions
 }
 
 /// The key of an entry. With an empty name it is the prefix of all entries of the kind.
@@ -159,12 +161,10 @@ impl ConfigTable {
     /// Replaces the intentions with those of another table. Their destinations keep a protocol that they need.
     pub(super) fn take_intentions_of(&mut self, other: &ConfigTable) {
         let before = self.clone();
-        for ParsedConfigEntry { entry, .. } in
-            before.of_kind(SERVICE_INTENTIONS).chain(other.of_kind(SERVICE_INTENTIONS))
-        {
-            self.take_entry_of(other, SERVICE_INTENTIONS, &entry.name);
-            let requirements = other.requirements.get(&key(SERVICE_INTENTIONS, &entry.name));
-            for (kind, name) in [(SERVICE_DEFAULTS, &*entry.name), (PROXY_DEFAULTS, GLOBAL)] {
+        for entry in before.of_kind(SERVICE_INTENTIONS).chain(other.of_kind(SERVICE_INTENTIONS)) {
+            self.take_entry_of(other, SERVICE_INTENTIONS, entry.name());
+            let requirements = other.requirements.get(&key(SERVICE_INTENTIONS, entry.name()));
+            for (kind, name) in [(SERVICE_DEFAULTS, entry.name()), (PROXY_DEFAULTS, GLOBAL)] {
                 if requirements.into_iter().flatten().any(|requirement| self.unmet(requirement).is_some()) {
                     self.take_entry_of(other, kind, name);
                 }
@@ -186,22 +186,19 @@ impl ConfigTable {
 
     /// By name.
     pub fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a ParsedConfigEntry> {
-        self.parsed
-            .range(key(kind, "")..)
-            .map(|(_, parsed)| &**parsed)
-            .take_while(move |entry| entry.entry.kind == kind)
+        self.parsed.range(key(kind, "")..).map(|(_, parsed)| &**parsed).take_while(move |entry| entry.kind() == kind)
     }
 
     /// All intentions, by destination.
-    pub fn intentions(&self) -> impl Iterator<Item = &Intention> {
-        self.of_kind(SERVICE_INTENTIONS).flat_map(|parsed| &parsed.intentions)
+    pub fn intentions(&self) -> impl Iterator<Item = IntentionRef<'_>> {
+        self.of_kind(SERVICE_INTENTIONS).flat_map(|parsed| parsed.intentions())
     }
 
     /// The intentions that apply to connections to a service. Consul ignores the case of a destination, so the denials
     /// for other spellings are among them.
-    pub fn intentions_to<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a Intention> {
+    pub fn intentions_to<'a>(&'a self, service: &'a str) -> impl Iterator<Item = IntentionRef<'a>> {
         let names = [service].into_iter().chain((service != ANY).then_some(ANY));
-        let of = |name: &str| self.get(SERVICE_INTENTIONS, name).into_iter().flat_map(|parsed| &parsed.intentions);
+        let of = |name: &str| self.get(SERVICE_INTENTIONS, name).into_iter().flat_map(|parsed| parsed.intentions());
         let lower = service.to_ascii_lowercase();
         let alike = self.spellings.range((lower.clone(), String::new())..).take_while(move |(to, _)| *to == lower);
         let others = alike.filter(move |(_, name)| name != service).flat_map(move |(_, name)| of(name));
@@ -209,54 +206,124 @@ impl ConfigTable {
     }
 
     /// The intentions that apply to connections from a service, by destination.
-    pub fn intentions_from<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a Intention> {
+    pub fn intentions_from<'a>(&'a self, service: &'a str) -> impl Iterator<Item = IntentionRef<'a>> {
         let sources = [service, ANY];
         let candidates = self.intentions_mentioning(&sources.map(|name| ConfigEntryReference::Source(name.into())));
         candidates.filter(move |intention| sources.contains(&&*intention.source_name))
     }
 
-    pub fn intention_by_id(&self, id: &str) -> Option<&Intention> {
+    pub fn intention_by_id(&self, id: &str) -> Option<IntentionRef<'_>> {
         self.intentions_mentioning(&[ConfigEntryReference::IntentionId(id.into())]).find(|intention| intention.id == id)
     }
 
     /// All intentions of the entries that have one of these mentions.
-    fn intentions_mentioning(&self, mentions: &[ConfigEntryReference]) -> impl Iterator<Item = &Intention> + use<'_> {
+    fn intentions_mentioning(
+        &self,
+        mentions: &[ConfigEntryReference],
+    ) -> impl Iterator<Item = IntentionRef<'_>> + use<'_> {
         let keys = BTreeSet::from_iter(mentions.iter().flat_map(|mention| self.mentions.group(mention.clone())));
-        keys.into_iter().filter_map(|key| self.parsed.get(key)).flat_map(|parsed| &parsed.intentions)
+        keys.into_iter().filter_map(|key| self.parsed.get(key)).flat_map(|parsed| parsed.intentions())
     }
 
-    /// Replaces or removes the parsed form of an entry, with its mentions.
+    /// Replaces or removes the parsed form of an entry, with its mentions and its requirements.
     fn set_parsed(&mut self, key: &Key, parsed: Option<ParsedConfigEntry>) {
-        let new = parsed.as_ref().map(ParsedConfigEntry::mentions).unwrap_or_default();
-        let old = match parsed {
+        let old = self.parsed.get(key).map(|old| mentions_of(old, old.intentions())).unwrap_or_default();
+        let new = parsed.as_ref().map(|new| mentions_of(new, new.intentions())).unwrap_or_default();
+        self.replace_mentions(key, &old, &new);
+        self.set_parsed_without_mentions(key, parsed);
+    }
+
+    fn set_parsed_without_mentions(&mut self, key: &Key, parsed: Option<ParsedConfigEntry>) {
+        match parsed.as_ref().map(ParsedConfigEntry::requirements).unwrap_or_default() {
+            none if none.is_empty() => self.requirements.remove(key),
+            requirements => self.requirements.insert(key.clone(), requirements),
+        };
+        match parsed {
             Some(parsed) => self.parsed.insert(key.clone(), Arc::new(parsed)),
             None => self.parsed.remove(key),
         };
-        let old = old.map(|old| old.mentions()).unwrap_or_default();
-        old.difference(&new).for_each(|mention| drop(self.mentions.remove(&(mention.clone(), key.clone()))));
-        self.mentions.extend(new.difference(&old).map(|mention| (mention.clone(), key.clone())));
+    }
+
+    fn replace_mentions(
+        &mut self,
+        key: &Key,
+        old: &BTreeSet<ConfigEntryReference>,
+        new: &BTreeSet<ConfigEntryReference>,
+    ) {
+        for mention in old.difference(new) {
+            self.mentions.remove(&(mention.clone(), key.clone()));
+            self.repeated_ids -= usize::from(self.is_used_id(mention));
+        }
+        for mention in new.difference(old) {
+            self.repeated_ids += usize::from(self.is_used_id(mention));
+            self.mentions.insert((mention.clone(), key.clone()));
+        }
+    }
+
+    fn is_used_id(&self, mention: &ConfigEntryReference) -> bool {
+        matches!(mention, ConfigEntryReference::IntentionId(_)) && self.mentions.group(mention.clone()).next().is_some()
     }
 
     pub(super) fn load(&mut self, key: Key, row: ConfigRow) {
-        let StoredConfigEntry { kind, name, fields } = row.entry.clone();
-        // `put` has checked the text.
-        let entry = ConfigEntry { kind, name, fields: serde_json::from_str(&fields).unwrap_or_default() };
-        let indexes = (row.create_index, row.modify_index);
-        let intentions = entry.sources().iter().map(|source| source.towards(&entry.name, indexes)).collect();
-        match entry.requirements() {
-            none if none.is_empty() => self.requirements.remove(&key),
-            requirements => self.requirements.insert(key.clone(), requirements),
-        };
-        self.spellings
-            .extend((entry.kind == SERVICE_INTENTIONS).then(|| (entry.name.to_ascii_lowercase(), entry.name.clone())));
-        self.set_parsed(&key, Some(ParsedConfigEntry { entry, indexes, intentions }));
+        let StoredConfigEntry { kind, name, .. } = &row.entry;
+        self.spellings.extend((kind == SERVICE_INTENTIONS).then(|| (name.to_ascii_lowercase(), name.clone())));
+        self.set_parsed(&key, Some(ParsedConfigEntry::new(&row.entry, (row.create_index, row.modify_index))));
         self.rows.insert(key, row);
     }
 
     /// The caller undoes a change that is refused.
     pub(super) fn change(&mut self, change: &ConfigChange, step: &mut CommandExecution<'_>) -> Result<bool> {
+        if let ConfigChange::Intention { destination, old, new } = change
+            && self.edit_intention(destination, old.as_ref(), new.as_deref(), step).is_some()
+        {
+            return self.check_requirements(SERVICE_INTENTIONS, destination).map(|()| true);
+        }
+        self.change_whole_entry(change, step)
+    }
+
+    /// A shortcut for [`ConfigTable::replace_intention`] and [`ConfigTable::check_ids`] that parses only the new
+    /// intention. It changes nothing and returns `None` if they might refuse, or would create or remove the entry.
+    fn edit_intention(
+        &mut self,
+        destination: &str,
+        old: Option<&IntentionSelector>,
+        new: Option<&str>,
+        step: &mut CommandExecution<'_>,
+    ) -> Option<()> {
+        let key = key(SERVICE_INTENTIONS, destination);
+        let (before, row) = (self.parsed.get(&key)?.clone(), self.rows.get(key.as_bytes())?.clone());
+        let removed = old.and_then(|selector| before.intention(selector));
+        if removed.is_none() && matches!(old, Some(IntentionSelector::Id(_))) {
+            return None;
+        }
+        let new = match new {
+            Some(source) => Some(before.with_only(source)?),
+            None => None,
+        };
+        let position = removed.map(IntentionRef::position);
+        let (after, fields) = before.edit(&row.entry.fields, position, new.as_ref(), step.revision)?;
+
+        // The entry must fit, and no other may have one of its ids.
+        let old_mentions = mentions_of(&before, removed);
+        let new_mentions = mentions_of(&after, new.iter().flat_map(ParsedConfigEntry::intentions));
+        let takes_id = new_mentions.difference(&old_mentions).any(|mention| self.is_used_id(mention));
+        if takes_id || self.repeated_ids > 0 || destination.len() > MAX_NAME || fields.len() > MAX_CONFIG_ENTRY {
+            return None;
+        }
+
+        if fields != row.entry.fields {
+            let entry = StoredConfigEntry { kind: SERVICE_INTENTIONS.into(), name: destination.into(), fields };
+            self.touch_written(&entry, step);
+            self.replace_mentions(&key, &old_mentions, &new_mentions);
+            self.set_parsed_without_mentions(&key, Some(after));
+            self.rows.insert(key, ConfigRow { entry, create_index: row.create_index, modify_index: step.revision });
+        }
+        Some(())
+    }
+
+    fn change_whole_entry(&mut self, change: &ConfigChange, step: &mut CommandExecution<'_>) -> Result<bool> {
         let (kind, name) = change.target();
-        let index = self.get(kind, name).map_or(0, |parsed| parsed.indexes.1);
+        let index = self.get(kind, name).map_or(0, |parsed| parsed.indexes().1);
         match change {
             ConfigChange::Set { cas: Some(cas), .. } | ConfigChange::Delete { cas: Some(cas), .. } if *cas != index => {
                 return Ok(false);
@@ -275,11 +342,11 @@ impl ConfigTable {
 
     /// Otherwise the owner of one destination could catch the requests for an intention of another.
     fn check_ids(&self, kind: &str, name: &str) -> Result<()> {
-        let stored = self.get(kind, name).into_iter().flat_map(|parsed| &parsed.intentions);
-        let stored = Vec::from_iter(stored.map(|intention| &intention.id).filter(|id| !id.is_empty()));
-        let ids = BTreeSet::from_iter(&stored);
-        let mentions = Vec::from_iter(stored.iter().map(|id| ConfigEntryReference::IntentionId(id.as_str().into())));
-        let with_these_ids = self.intentions_mentioning(&mentions).filter(|other| ids.contains(&&other.id));
+        let stored = self.get(kind, name).into_iter().flat_map(|parsed| parsed.intentions());
+        let stored = Vec::from_iter(stored.filter(|intention| !intention.id.is_empty()));
+        let ids = BTreeSet::from_iter(stored.iter().map(|intention| intention.id.as_str()));
+        let mentions = Vec::from_iter(ids.iter().map(|id| ConfigEntryReference::IntentionId((*id).into())));
+        let with_these_ids = self.intentions_mentioning(&mentions).filter(|other| ids.contains(other.id.as_str()));
         match ids.len() == stored.len() && with_these_ids.count() == stored.len() {
             true => Ok(()),
             false => Err(Refusal::IntentionIdTaken),
@@ -298,17 +365,19 @@ impl ConfigTable {
         let old = self.rows.get(key.as_bytes());
         if old.is_none_or(|old| old.entry != *entry) {
             let create_index = old.map_or(step.revision, |old| old.create_index);
-            if entry.kind == SERVICE_INTENTIONS {
-                // The first intentions can change the default of all destinations.
-                step.touch(
-                    WatchSubject::Intention,
-                    node_key(if self.spellings.is_empty() { ANY } else { &entry.name }),
-                );
-            }
-            self.load(key.clone(), ConfigRow { entry: entry.clone(), create_index, modify_index: step.revision });
-            step.touch(WatchSubject::Config, key);
+            self.touch_written(entry, step);
+            self.load(key, ConfigRow { entry: entry.clone(), create_index, modify_index: step.revision });
         }
         Ok(())
+    }
+
+    /// Call it before the entry is stored.
+    fn touch_written(&self, entry: &StoredConfigEntry, step: &mut CommandExecution<'_>) {
+        if entry.kind == SERVICE_INTENTIONS {
+            // The first intentions can change the default of all destinations.
+            step.touch(WatchSubject::Intention, node_key(if self.spellings.is_empty() { ANY } else { &entry.name }));
+        }
+        step.touch(WatchSubject::Config, key(&entry.kind, &entry.name));
     }
 
     pub(super) fn remove(&mut self, kind: &str, name: &str, step: &mut CommandExecution<'_>) {
@@ -327,7 +396,6 @@ impl ConfigTable {
             return false;
         }
         self.set_parsed(&key, None);
-        self.requirements.remove(&key);
         if kind == SERVICE_INTENTIONS {
             self.spellings.remove(&(name.to_ascii_lowercase(), name.into()));
         }
@@ -341,8 +409,8 @@ impl ConfigTable {
         new: Option<&str>,
         step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
-        let fields =
-            self.get(SERVICE_INTENTIONS, destination).map(|stored| stored.entry.fields.clone()).unwrap_or_default();
+        let stored = self.get(SERVICE_INTENTIONS, destination);
+        let fields = stored.map(|stored| stored.entry().into_owned().fields).unwrap_or_default();
         let mut entry = ConfigEntry { kind: SERVICE_INTENTIONS.into(), name: destination.into(), fields };
         let mut sources = entry.sources();
         let position = sources.iter().position(|source| match old {
@@ -395,14 +463,15 @@ impl ConfigTable {
                 (!is_http(protocol)).then(|| Unmet::Http { service: service.clone(), protocol: protocol.into() })
             }
             Requirement::Subset { service, subset } => {
-                let has = self.get(SERVICE_RESOLVER, service).is_some_and(|resolver| resolver.entry.has_subset(subset));
+                let has =
+                    self.get(SERVICE_RESOLVER, service).is_some_and(|resolver| resolver.entry().has_subset(subset));
                 (!has).then(|| Unmet::Subset { service: service.clone(), subset: subset.clone() })
             }
         }
     }
 
     fn protocol(&self, service: &str) -> &str {
-        let of = |kind, name| self.get(kind, name).and_then(|parsed| parsed.entry.protocol());
+        let of = |kind, name| self.get(kind, name).and_then(ParsedConfigEntry::protocol);
         of(SERVICE_DEFAULTS, service).or_else(|| of(PROXY_DEFAULTS, GLOBAL)).unwrap_or("tcp")
     }
 }

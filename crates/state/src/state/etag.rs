@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
 use super::acl::{self, AclExtensionOwner, AclToken};
-use super::config::{ConfigChange, IntentionSelector};
+use super::config::{ConfigChange, IntentionRef, IntentionSelector};
 use super::folder::{AuthorStamp, FolderChange, StampedCommand};
 use super::{Command, Key, State, WatchSubject};
 use crate::api::config_entry::SERVICE_INTENTIONS;
@@ -124,7 +124,7 @@ impl State {
             EditableObject::Intention(destination, selector) => {
                 self.intention(destination, selector).map(|intention| {
                     // Its indexes are those of all intentions of the destination.
-                    let Intention { id, source_name, action, permissions, description, meta, .. } = intention;
+                    let Intention { id, source_name, action, permissions, description, meta, .. } = &*intention;
                     hash(&(id, source_name, action, permissions, description, meta))
                 })
             }
@@ -133,11 +133,8 @@ impl State {
         (self.cluster_version() >= FIRST_VERSION).then(|| etag.unwrap_or_else(|| ABSENT.into()))
     }
 
-    fn intention(&self, destination: &str, selector: &IntentionSelector) -> Option<&Intention> {
-        self.config().get(SERVICE_INTENTIONS, destination)?.intentions.iter().find(|intention| match selector {
-            IntentionSelector::Source(name) => intention.source_name == *name,
-            IntentionSelector::Id(id) => intention.id == *id,
-        })
+    fn intention(&self, destination: &str, selector: &IntentionSelector) -> Option<IntentionRef<'_>> {
+        self.config().get(SERVICE_INTENTIONS, destination)?.intention(selector)
     }
 
     /// Makes a command apply only to a state in which the object is as it is in this one.

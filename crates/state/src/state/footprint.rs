@@ -121,11 +121,16 @@ impl CollectionFootprint for AclGrants {
 /// The table also has the parsed JSON, and the intentions in it.
 impl CollectionFootprint for StoredConfigEntry {
     fn overhead(&self) -> u64 {
-        const OBJECT: usize = 800;
-        const LIST: usize = 300;
-        const ELEMENT: usize = 150;
-        let count = |text: &str| self.fields.matches(text).count();
-        (2 * self.fields.len() + count("{\"") * OBJECT + count("[") * LIST + count(",") * ELEMENT) as u64
+        const OBJECT: u64 = 800;
+        const LIST: u64 = 300;
+        const ELEMENT: u64 = 150;
+        // Every edit of an intention counts its whole entry, so these loops are such that the compiler vectorizes them.
+        let bytes = self.fields.as_bytes();
+        let pairs = bytes.iter().zip(bytes.get(1..).unwrap_or_default());
+        let objects: u32 = pairs.map(|(first, second)| u32::from((*first == b'{') & (*second == b'"'))).sum();
+        let lists: u32 = bytes.iter().map(|byte| u32::from(*byte == b'[')).sum();
+        let elements: u32 = bytes.iter().map(|byte| u32::from(*byte == b',')).sum();
+        2 * bytes.len() as u64 + u64::from(objects) * OBJECT + u64::from(lists) * LIST + u64::from(elements) * ELEMENT
     }
 }
 

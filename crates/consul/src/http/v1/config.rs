@@ -16,7 +16,7 @@ use crate::http::server::document::LazyJson;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::BodyReuse;
 use crate::http::{HandlerResult, ServerCall, extract};
-use crate::state::config::{self, ConfigChange};
+use crate::state::config::{self, ConfigChange, ParsedConfigEntry};
 use crate::state::replica::ReplicatedDataset;
 use crate::state::{Command, CommandReply, State, WatchSubject};
 use crate::store::WatchScope;
@@ -107,10 +107,10 @@ async fn list_entries(call: &ServerCall, kind: String) -> HandlerResult {
     let select = move |state: &State, authorizer: &Authorizer| {
         let mut names = Vec::new();
         for parsed in state.config().of_kind(&kind) {
-            if authorizer.config_entry(&kind, &parsed.entry.name)
-                && (entry_filter.wants_all() || entry_filter.wants(&parsed.entry.shown(parsed.indexes)))
+            if authorizer.config_entry(&kind, parsed.name())
+                && (entry_filter.wants_all() || entry_filter.wants(&parsed.shown()))
             {
-                names.push(parsed.entry.name.clone());
+                names.push(parsed.name().to_owned());
             }
         }
         render_entries(state, kind.clone(), names)
@@ -122,10 +122,8 @@ async fn list_entries(call: &ServerCall, kind: String) -> HandlerResult {
 fn render_entries(state: &State, kind: String, names: Vec<String>) -> LazyJson {
     let table = state.config().clone();
     let names_size = names.iter().map(String::len).sum();
-    LazyJson::filter_list(names, move |name: &String| {
-        table.get(&kind, name).map(|parsed| parsed.entry.shown(parsed.indexes))
-    })
-    .holding(names_size)
+    LazyJson::filter_list(names, move |name: &String| table.get(&kind, name).map(ParsedConfigEntry::shown))
+        .holding(names_size)
 }
 
 async fn show_entry(call: &ServerCall, kind: &str, name: &str) -> HandlerResult {
@@ -135,7 +133,7 @@ async fn show_entry(call: &ServerCall, kind: &str, name: &str) -> HandlerResult 
             AclResource::Mesh => {}
             resource => authorizer.demand(resource, name, AccessLevel::Read)?,
         }
-        Ok(state.config().get(kind, name).map(|parsed| parsed.entry.shown(parsed.indexes)))
+        Ok(state.config().get(kind, name).map(ParsedConfigEntry::shown))
     };
     let missing = || HttpError::new(StatusCode::NOT_FOUND, phrase::no_config_entry(kind, name));
     call.respond_checked(&[WatchScope::Key(WatchSubject::Config, config::key(kind, name))], find, missing).await

@@ -30,7 +30,7 @@ use crate::http::server::document::LazyJson;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::{BodyReuse, no_state, seen};
 use crate::http::{HandlerResult, HttpCall, HttpContext, ServerCall, extract};
-use crate::state::config::{self, ConfigChange, IntentionSelector};
+use crate::state::config::{self, ConfigChange, IntentionRef, IntentionSelector};
 use crate::state::etag::EditableObject;
 use crate::state::replica::ReplicatedDataset;
 use crate::state::{AclMode, State, WatchSubject};
@@ -197,15 +197,15 @@ fn allows_by_default(context: &HttpContext, state: &State) -> bool {
         && mesh.allows_by_default.unwrap_or(context.default_acl_policy() == ALLOW && state.acl_mode() < AclMode::Deny)
 }
 
-fn to_api(intention: &Intention) -> Intention {
-    let mut body = intention.clone();
+fn to_api(intention: IntentionRef<'_>) -> Intention {
+    let mut body = intention.with_indexes();
     if !body.id.is_empty() {
-        body.hash = STANDARD.encode(Sha256::digest(json::to_vec(intention, json::Style::Compact)));
+        body.hash = STANDARD.encode(Sha256::digest(json::to_vec(&body, json::Style::Compact)));
     }
     body
 }
 
-fn sorted<'a>(intentions: impl Iterator<Item = &'a Intention>) -> Vec<&'a Intention> {
+fn sorted<'a>(intentions: impl Iterator<Item = IntentionRef<'a>>) -> Vec<IntentionRef<'a>> {
     let mut all = Vec::from_iter(intentions);
     all.sort_by(|one, other| Intention::order(one, other));
     all
@@ -213,16 +213,13 @@ fn sorted<'a>(intentions: impl Iterator<Item = &'a Intention>) -> Vec<&'a Intent
 
 /// The intentions as a list, by precedence. The handle of each is its destination, and its position in that
 /// destination's config entry.
-fn document<'a>(state: &'a State, intentions: impl Iterator<Item = &'a Intention>) -> LazyJson {
+fn document<'a>(state: &'a State, intentions: impl Iterator<Item = IntentionRef<'a>>) -> LazyJson {
     let table = state.config().clone();
-    let handle = |intention: &Intention| {
-        let entry = state.config().get(SERVICE_INTENTIONS, &intention.destination_name)?;
-        Some((intention.destination_name.clone(), entry.intentions.element_offset(intention)?))
-    };
-    let handles = Vec::from_iter(sorted(intentions).into_iter().filter_map(handle));
+    let handles = sorted(intentions).into_iter().map(|one| (one.destination_name.clone(), one.position()));
+    let handles = Vec::from_iter(handles);
     let names = handles.iter().map(|(name, _)| name.len()).sum();
     let find = move |(name, position): &(String, usize)| {
-        table.get(SERVICE_INTENTIONS, name)?.intentions.get(*position).map(to_api)
+        table.get(SERVICE_INTENTIONS, name)?.intention_at(*position).map(to_api)
     };
     LazyJson::filter_list(handles, find).holding(names)
 }
@@ -232,10 +229,8 @@ async fn list(call: ServerCall) -> HandlerResult {
     call.require_mesh()?;
     let filter = call.filter::<Intention>().await?;
     let all = move |state: &State, authorizer: &Authorizer| {
-        document(
-            state,
-            state.config().intentions().filter(|intention| filter.wants(intention) && authorizer.intention(intention)),
-        )
+        let wanted = state.config().intentions().filter(|one| filter.wants_all() || filter.wants(&one.with_indexes()));
+        document(state, wanted.filter(|intention| authorizer.intention(intention)))
     };
     call.respond_with_subject(scope(), BodyReuse::Watchers, all).await
 }
@@ -290,7 +285,7 @@ fn render_matches(state: &State, names: &BTreeSet<String>, is_by_source: bool) -
     LazyJson::object(names.iter().map(|name| (name.clone(), document(state, matches(state, name, is_by_source)))))
 }
 
-fn matches<'a>(state: &'a State, text: &'a str, is_by_source: bool) -> Box<dyn Iterator<Item = &'a Intention> + 'a> {
+fn matches<'a>(state: &'a State, text: &'a str, is_by_source: bool) -> Box<dyn Iterator<Item = IntentionRef<'a>> + 'a> {
     let (name, config) = (service_in(text).unwrap_or(text), state.config());
     if is_by_source { Box::new(config.intentions_from(name)) } else { Box::new(config.intentions_to(name)) }
 }
@@ -303,7 +298,9 @@ async fn check(call: ServerCall) -> HandlerResult {
     }
     let allowed = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Service, &destination, AccessLevel::Read)?;
-        let intentions = Vec::from_iter(sorted(state.config().intentions_to(&destination)).into_iter().cloned());
+        let intentions = Vec::from_iter(
+            sorted(state.config().intentions_to(&destination)).into_iter().map(IntentionRef::with_indexes),
+        );
         Ok(decide(&intentions, &source, allows_by_default(&call.context, state)).authorized)
     };
     respond(&call, &json!({"Allowed": call.read_once(&call.query.freshness()?, allowed).await?.value == Some(true)}))
@@ -319,11 +316,11 @@ async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Op
         let intention = match &names {
             Some((source, destination)) => config
                 .get(SERVICE_INTENTIONS, destination)
-                .and_then(|entry| entry.intentions.iter().find(|candidate| candidate.source_name == *source)),
+                .and_then(|entry| entry.intention(&IntentionSelector::Source(source.clone()))),
             None => config.intention_by_id(&id),
         };
         let intention = intention.ok_or_else(missing)?;
-        if !authorizer.intention(intention) {
+        if !authorizer.intention(&intention) {
             authorizer.demand(AclResource::Intention, &intention.destination_name, AccessLevel::Read)?;
         }
         let object = EditableObject::Intention(
