@@ -110,6 +110,16 @@ pub trait Disk: Send + Sync {
     async fn file_type(&self, _path: &Path) -> io::Result<FileType> {
         Err(io::ErrorKind::Unsupported.into())
     }
+    /// [`Disk::list`] with the [type](Disk::file_type) of each name.
+    async fn list_with_types(&self, _dir: &Path) -> io::Result<Vec<(String, FileType)>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Runs a future that only makes short calls of this disk, one after the other. A real disk runs them all on one
+    /// thread, because handing a call to a thread and back costs several times as much as the call.
+    async fn batch(&self, calls: futures_util::future::BoxFuture<'static, ()>) -> io::Result<()> {
+        calls.await;
+        Ok(())
+    }
     /// The permission bits of Unix. `None` on other platforms.
     async fn mode(&self, _path: &Path) -> io::Result<Option<u32>> {
         Ok(None)

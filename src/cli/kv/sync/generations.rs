@@ -13,11 +13,15 @@
 //!
 //! With `-only-current`, every generation but the current one is in the *annex*, a directory beside this one.
 
+mod batch;
+#[cfg(test)]
+mod tests;
 mod watchers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -25,7 +29,9 @@ use serde::{Deserialize, Serialize};
 
 use super::names::{self, RESERVED};
 use crate::limits;
-use crate::world::{FileType, Lock, OpenMode, WallTime, World};
+use crate::world::{Disk, FileType, Lock, OpenMode, WallTime, World};
+
+use batch::BatchedCalls;
 
 const DATA: &str = "..data";
 /// Becomes [`DATA`] by a rename.
@@ -200,18 +206,18 @@ impl AtomicDirectory {
     pub async fn stage(&self, revision: u64, files: &SyncedFiles<'_>) -> anyhow::Result<StagedGeneration> {
         names::check(&self.prefix, files.keys())?;
         let current = self.current().await?;
+        let unlinked = self.unlinked_tops(files).await?;
         if let Some(now) = &current {
-            self.relink(now, files).await?;
+            self.relink(now, files, &unlinked).await?;
         }
         // Each name at the top needs a link in the directory, so nothing else may have that name.
-        let tops = files.keys().map(|name| names::top(name)).collect::<BTreeSet<_>>();
-        for top in tops {
+        for top in unlinked {
             let path = self.root.join(top);
             if self.file_type(&path).await?.is_some() && !self.is_our_link(top).await {
                 bail!("{} was not written by kv sync, and a key needs its name: move it away", path.display());
             }
         }
-        let unchanged = self.unchanged(current.as_ref(), files).await;
+        let unchanged = self.unchanged(current.as_ref(), files).await?;
         match current {
             Some(now) if unchanged.len() == files.len() && now.manifest.files.len() == files.len() => {
                 Ok(StagedGeneration {
@@ -347,11 +353,28 @@ impl AtomicDirectory {
         Ok(manifest.filter(|manifest| names::check("", manifest.files.keys()).is_ok()))
     }
 
+    /// The names at the top of these files that do not have our link.
+    async fn unlinked_tops<'a>(&self, files: &'a SyncedFiles<'_>) -> anyhow::Result<Vec<&'a str>> {
+        let tops = files.keys().map(|name| names::top(name)).collect::<BTreeSet<_>>();
+        let mut links = BatchedCalls::new(&self.world);
+        for top in &tops {
+            links.push(self.is_our_link(top)).await?;
+        }
+        let are_ours = links.finish().await?;
+        Ok(tops.into_iter().zip(are_ours).filter(|(_, is_ours)| !is_ours).map(|(top, _)| top).collect())
+    }
+
     /// Undoes an edit that has replaced our link by a file, as `sed -i` does. Without its key, the file is foreign.
-    async fn relink(&self, now: &DirectoryGeneration, files: &SyncedFiles<'_>) -> anyhow::Result<()> {
-        for name in now.manifest.files.keys().filter(|name| !name.contains('/') && files.contains_key(*name)) {
+    async fn relink(
+        &self,
+        now: &DirectoryGeneration,
+        files: &SyncedFiles<'_>,
+        unlinked: &[&str],
+    ) -> anyhow::Result<()> {
+        for &name in unlinked {
             let path = self.root.join(name);
-            if self.file_type(&path).await? == Some(FileType::File) {
+            let is_synced = now.manifest.files.contains_key(name) && files.contains_key(name);
+            if is_synced && self.file_type(&path).await? == Some(FileType::File) {
                 // The program may have read the edit, so the command must run again.
                 self.remove(&self.root.join(APPLIED)).await?;
                 self.remove(&path).await?;
@@ -361,26 +384,28 @@ impl AtomicDirectory {
     }
 
     /// The files that the current generation has already. Their bytes are compared, so that an edit is undone.
-    async fn unchanged(&self, current: Option<&DirectoryGeneration>, files: &SyncedFiles<'_>) -> BTreeSet<String> {
-        let mut unchanged = BTreeSet::new();
-        let Some(now) = current else { return unchanged };
-        for (name, file) in files.iter().filter(|(name, file)| now.manifest.files.get(*name) == Some(&file.private)) {
-            let (disk, path) = (&self.world.disk, self.root.join(&now.name).join(name));
-            let is_equal = disk.read_all(&path, file.bytes.len()).await.is_ok_and(|stored| stored == file.bytes);
-            let is_file = disk.file_type(&path).await.is_ok_and(|file_type| file_type == FileType::File);
-            let has_mode =
-                disk.mode(&path).await.is_ok_and(|mode| mode.is_none_or(|mode| !file.executable || mode & 0o100 != 0));
-            let was_executable = now.manifest.executables.contains(name);
-            if is_equal
-                && is_file
-                && has_mode
-                && was_executable == file.executable
-                && (!file.private || disk.make_private(&path).await.is_ok())
-            {
-                unchanged.insert(name.clone());
+    async fn unchanged(
+        &self,
+        current: Option<&DirectoryGeneration>,
+        files: &SyncedFiles<'_>,
+    ) -> anyhow::Result<BTreeSet<String>> {
+        let Some(now) = current else { return Ok(BTreeSet::new()) };
+        let dir = self.root.join(&now.name);
+        let (mut names, mut comparisons) = (Vec::new(), BatchedCalls::new(&self.world));
+        for (name, &SyncedFile { bytes, private, executable }) in files {
+            if now.manifest.files.get(name) == Some(&private) && now.manifest.executables.contains(name) == executable {
+                let disk = self.world.disk.clone();
+                comparisons.push(is_intact(disk, dir.join(name), bytes.to_vec(), private, executable)).await?;
+                names.push(name);
             }
         }
-        unchanged
+        let are_intact = comparisons.finish().await?;
+        Ok(names
+            .into_iter()
+            .zip(are_intact)
+            .filter(|(_, is_intact)| *is_intact)
+            .map(|(name, _)| name.clone())
+            .collect())
     }
 
     /// Writes the files as a new generation, and syncs it to the disk. The visible files do not change yet.
@@ -450,14 +475,30 @@ impl AtomicDirectory {
             self.world.disk.create_shared_dir_all(&dir).await.with_context(|| failed("create", &dir))?;
         }
 
-        // Write the files. All writes end before an error is returned, so that none follows the removal of the generation.
-        let mut writes = Vec::with_capacity(files.len());
-        for (name, file) in files {
+        // An unchanged file keeps its inode and its time, if the file system has hard links.
+        let mut links = BatchedCalls::new(&self.world);
+        for name in files.keys() {
+            let (disk, path) = (self.world.disk.clone(), new_dir.join(name));
             let same = match old_dir {
                 Some(old_dir) if unchanged.contains(name) => Some(old_dir.join(name)),
                 _ => None,
             };
-            writes.push(self.link_or_write(same, new_dir.join(name), file));
+            let link = async move {
+                match same {
+                    Some(same) if disk.hard_link(&same, &path).await.is_ok() => None,
+                    _ => Some(path),
+                }
+            };
+            links.push(link).await?;
+        }
+        let missing_paths = links.finish().await?;
+
+        // Write the others. All writes end before an error is returned, so that none follows the removal of the generation.
+        let mut writes = Vec::new();
+        for (path, file) in missing_paths.iter().zip(files.values()) {
+            if let Some(path) = path {
+                writes.push(self.write(path, file));
+            }
         }
         let written: Vec<_> = stream::iter(writes).buffer_unordered(limits::SYNC_WRITES).collect().await;
         written.into_iter().collect::<anyhow::Result<()>>()?;
@@ -481,14 +522,6 @@ impl AtomicDirectory {
         self.sync_dir(&self.root).await?;
         disk.rename(&next, &data).await.with_context(|| failed("replace", &data))?;
         self.sync_dir(&self.root).await
-    }
-
-    /// An unchanged file keeps its inode and its time, if the file system has hard links.
-    async fn link_or_write(&self, same: Option<PathBuf>, path: PathBuf, file: &SyncedFile<'_>) -> anyhow::Result<()> {
-        match same {
-            Some(same) if self.world.disk.hard_link(&same, &path).await.is_ok() => Ok(()),
-            _ => self.write(&path, file).await,
-        }
     }
 
     /// Removes old generations and the links of deleted names, and notifies the watchers of changed files.
@@ -536,6 +569,7 @@ impl AtomicDirectory {
 
         // Foreign files move, too. Ours are removed, unless this is the previous generation.
         let has_new_secret = current.is_some_and(|now| now.has_secret_not_in(&written));
+        let mut removals = BatchedCalls::new(&self.world);
         for entry in &entries {
             let is_foreign = !written.contains_key(entry);
             if is_foreign {
@@ -543,12 +577,13 @@ impl AtomicDirectory {
                     self.move_foreign(&old, entry, now).await;
                 }
             } else if !is_previous {
-                self.remove(&old.join(entry)).await?;
+                removals.push(self.remove(&old.join(entry))).await?;
             } else if has_new_secret && current.is_some_and(|now| !now.has_public_file(entry)) {
                 // The value may be the same that has become a secret now, under this name or another.
                 self.hide(&old.join(entry)).await?;
             }
         }
+        removals.finish().await?.into_iter().collect::<anyhow::Result<()>>()?;
 
         // The previous generation stays, with `-only-current` in the annex.
         if is_previous {
@@ -596,9 +631,11 @@ impl AtomicDirectory {
         let (disk, dir) = (&self.world.disk, self.root.join(generation));
         let names = if_exists(disk.list(&dir).await).with_context(|| failed("read", &dir))?.unwrap_or_default();
         let taken = BTreeSet::from_iter(disk.list(&self.root).await.with_context(|| failed("read", &self.root))?);
-        let written = self.manifest(generation).await?.map(|manifest| manifest.files).unwrap_or_default();
+        let unlinked = Vec::from_iter(names.iter().filter(|name| !taken.contains(*name)));
+        let manifest = if unlinked.is_empty() { None } else { self.manifest(generation).await? };
+        let written = manifest.map(|manifest| manifest.files).unwrap_or_default();
         let top_names: BTreeSet<String> = written.keys().map(|name| names::top(name).to_owned()).collect();
-        for name in names.iter().filter(|name| !taken.contains(*name)) {
+        for name in unlinked {
             let Some(file_type) = self.file_type(&dir.join(name)).await? else { continue };
             // The program may have missed a file without a link, so the command must run again. That does not hold for
             // a foreign file: the command itself may have written it, and would then run forever.
@@ -612,8 +649,9 @@ impl AtomicDirectory {
         Ok(BTreeSet::from_iter(names))
     }
 
-    async fn is_our_link(&self, name: &str) -> bool {
-        self.world.disk.read_link(&self.root.join(name)).await.is_ok_and(|target| target == Path::new(DATA).join(name))
+    fn is_our_link(&self, name: &str) -> impl Future<Output = bool> + use<> {
+        let (disk, link, ours) = (self.world.disk.clone(), self.root.join(name), Path::new(DATA).join(name));
+        async move { disk.read_link(&link).await.is_ok_and(|target| target == ours) }
     }
 
     /// The names in a generation: all but directories, and the directories with parents first. It follows no link.
@@ -622,12 +660,11 @@ impl AtomicDirectory {
         let mut next = 0;
         while let Some(dir) = dirs.get(next).cloned() {
             let path = top.join(&dir);
-            let listed = if_exists(self.world.disk.list(&path).await).with_context(|| failed("read", &path))?;
-            for name in listed.unwrap_or_default() {
-                match self.file_type(&path.join(&name)).await? {
-                    Some(FileType::Dir) => dirs.push(format!("{dir}{name}/")),
-                    Some(_) => entries.push(format!("{dir}{name}")),
-                    None => {}
+            let listed = if_exists(self.world.disk.list_with_types(&path).await);
+            for (name, file_type) in listed.with_context(|| failed("read", &path))?.unwrap_or_default() {
+                match file_type {
+                    FileType::Dir => dirs.push(format!("{dir}{name}/")),
+                    _ => entries.push(format!("{dir}{name}")),
                 }
             }
             next += 1;
@@ -660,11 +697,14 @@ impl AtomicDirectory {
     }
 
     /// Removes a file or a link, if it exists.
-    async fn remove(&self, path: &Path) -> anyhow::Result<()> {
-        match if_exists(self.world.disk.remove(path).await) {
-            // Windows removes a link to a directory as a directory.
-            Err(error) if self.world.disk.remove_dir(path).await.is_err() => Err(error).context(failed("remove", path)),
-            _ => Ok(()),
+    fn remove(&self, path: &Path) -> impl Future<Output = anyhow::Result<()>> + use<> {
+        let (disk, path) = (self.world.disk.clone(), path.to_owned());
+        async move {
+            match if_exists(disk.remove(&path).await) {
+                // Windows removes a link to a directory as a directory.
+                Err(error) if disk.remove_dir(&path).await.is_err() => Err(error).context(failed("remove", &path)),
+                _ => Ok(()),
+            }
         }
     }
 
@@ -675,6 +715,14 @@ impl AtomicDirectory {
     async fn file_type(&self, path: &Path) -> anyhow::Result<Option<FileType>> {
         if_exists(self.world.disk.file_type(path).await).with_context(|| failed("read", path))
     }
+}
+
+/// Whether `path` is a file with this content and mode. It makes the file private, if it should be.
+async fn is_intact(disk: Arc<dyn Disk>, path: PathBuf, bytes: Vec<u8>, private: bool, executable: bool) -> bool {
+    disk.file_type(&path).await.is_ok_and(|file_type| file_type == FileType::File)
+        && disk.read_all(&path, bytes.len()).await.is_ok_and(|stored| stored == bytes)
+        && (!executable || disk.mode(&path).await.is_ok_and(|mode| mode.is_none_or(|mode| mode & 0o100 != 0)))
+        && (!private || disk.make_private(&path).await.is_ok())
 }
 
 fn applied(generation: &Path, command: &[String]) -> Vec<u8> {

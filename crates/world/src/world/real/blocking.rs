@@ -3,11 +3,13 @@
 //! Nobody can cancel such a call. A caller that gives up and tries again would leave one more thread behind each time,
 //! until no thread is left for any file. So only a few calls run for one path, and the others wait without a thread.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use futures_util::future::BoxFuture;
 use tokio::sync::Semaphore;
 
 use crate::sync::MutexExt;
@@ -46,11 +48,40 @@ impl Drop for BlockingCallGuard {
     }
 }
 
+thread_local! {
+    /// Whether this thread runs [`on_one_thread`], and so may block.
+    static IS_IN_BATCH: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs a future on a thread for blocking work. Its calls of [`off_thread`] and [`on_path`] stay on that thread.
+pub(super) async fn on_one_thread(calls: BoxFuture<'static, ()>) -> io::Result<()> {
+    let runtime = tokio::runtime::Handle::current();
+    let run = move || {
+        IS_IN_BATCH.set(true);
+        runtime.block_on(calls);
+        IS_IN_BATCH.set(false);
+    };
+    Ok(tokio::task::spawn_blocking(run).await?)
+}
+
+/// Runs a system call that can block.
+pub(super) async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    if IS_IN_BATCH.get() {
+        return work();
+    }
+    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+}
+
 /// Runs `work` with `path` on a thread for blocking work.
 pub(super) async fn on_path<T: Send + 'static>(
     path: &Path,
     work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
+    if IS_IN_BATCH.get() {
+        return work(path);
+    }
     let (call, permits) = BlockingCallGuard::begin(path);
     let permit = permits.acquire_owned().await.map_err(io::Error::other)?;
     tokio::task::spawn_blocking(move || {
@@ -70,6 +101,21 @@ mod tests {
 
     use super::*;
     use crate::world::real::block_on;
+
+    #[test]
+    fn the_calls_of_a_batch_stay_on_its_thread() {
+        let run = block_on(async |_| {
+            let caller = std::thread::current().id();
+            let calls = async move {
+                let own = std::thread::current().id();
+                assert_ne!(own, caller);
+                assert_eq!(off_thread(|| Ok(std::thread::current().id())).await.unwrap(), own);
+                assert_eq!(on_path(Path::new("a"), |_| Ok(std::thread::current().id())).await.unwrap(), own);
+            };
+            on_one_thread(calls.boxed()).await.unwrap();
+        });
+        run.unwrap();
+    }
 
     #[test]
     fn abandoned_calls_on_a_path_that_hangs_leave_threads_for_other_paths() {

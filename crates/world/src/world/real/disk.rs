@@ -10,9 +10,10 @@ use std::sync::{Arc, mpsc};
 use std::time::UNIX_EPOCH;
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 
-use super::blocking::on_path;
+use super::blocking::{off_thread, on_one_thread, on_path};
 use super::platform;
 use crate::world::disk::too_large;
 use crate::world::{Disk, File, FileType, Lock, OpenMode, WallTime};
@@ -60,9 +61,12 @@ impl SyncWriteRequest {
     }
 }
 
-/// Runs a system call that can block.
-async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+fn simple_type(file_type: fs::FileType) -> FileType {
+    match file_type {
+        _ if file_type.is_file() => FileType::File,
+        _ if file_type.is_dir() => FileType::Dir,
+        _ => FileType::Other,
+    }
 }
 
 #[async_trait]
@@ -187,11 +191,28 @@ impl Disk for RealDisk {
     }
 
     async fn file_type(&self, path: &Path) -> io::Result<FileType> {
-        Ok(match on_path(path, |path| fs::symlink_metadata(path)).await? {
-            file_type if file_type.is_file() => FileType::File,
-            file_type if file_type.is_dir() => FileType::Dir,
-            _ => FileType::Other,
+        on_path(path, |path| Ok(simple_type(fs::symlink_metadata(path)?.file_type()))).await
+    }
+
+    async fn list_with_types(&self, dir: &Path) -> io::Result<Vec<(String, FileType)>> {
+        on_path(dir, |dir| {
+            let mut entries = Vec::new();
+            for entry in fs::read_dir(dir)? {
+                let entry = entry?;
+                match entry.file_type() {
+                    // It was removed meanwhile.
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                    found => entries.push((entry.file_name().to_string_lossy().into_owned(), simple_type(found?))),
+                }
+            }
+            entries.sort_by(|one, other| one.0.cmp(&other.0));
+            Ok(entries)
         })
+        .await
+    }
+
+    async fn batch(&self, calls: BoxFuture<'static, ()>) -> io::Result<()> {
+        on_one_thread(calls).await
     }
 
     async fn mode(&self, path: &Path) -> io::Result<Option<u32>> {
