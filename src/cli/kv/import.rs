@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use indicatif::ProgressBar;
 use serde_json::json;
@@ -16,18 +18,22 @@ use crate::cli::http_flags::HttpFlags;
 use crate::client::fence;
 use crate::client::http::Http;
 use crate::client::kv::{PutOptions, ReadOptions};
-use crate::limits::MIB;
+use crate::error::Error;
+use crate::limits::{KIB, MIB};
 
 /// Keys that `kv import` sends in one push, and their size as JSON.
 const IMPORT_PUSH_KEYS: usize = 10_000;
 const IMPORT_PUSH_BYTES: usize = 16 * MIB;
+/// Keys that `kv import` sends in one transaction, and their size as JSON. An old Consul accepts 64 operations.
+const IMPORT_TXN_KEYS: usize = 64;
+const IMPORT_TXN_BYTES: usize = 256 * KIB;
 
 /// Writes keys from the output of `export` or of the HTTP API
 ///
 /// With -atomic, either all keys are written as one revision or nothing is written. The import is also atomic if a
 /// folder rule (see `kv rule`) covers any of the keys, unless the import is too large. Otherwise
-/// the keys are written one at a time: if the command fails, the keys printed so far have been written. A leading slash
-/// is removed from each key.
+/// the keys are written in order, a few at a time: if the command fails, the keys printed so far have been written. A
+/// leading slash is removed from each key.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv import @all.json\n  \
@@ -79,13 +85,13 @@ pub async fn run(cx: &mut CliContext, import: KvImportArgs) -> anyhow::Result<Ex
         let mut parts = parts(&rows);
         let (mut is_atomic, mut cause) = (parts.len() <= 1, "is too large for one revision");
         if import.atomic && !is_atomic {
-            bail!("the import {cause}, so nothing was written: leave out -atomic to write the keys one by one");
+            bail!("the import {cause}, so nothing was written: leave out -atomic to write the keys in parts");
         }
         let mut skipped = SkippedLockKeys::default();
         if is_atomic && let Some(set) = parts.pop() {
             let push = Push { set, ..Push::default() };
             match super::busy(cx, "importing", client.folder_extended_push("", &push, None, import.partial)).await {
-                // The cluster cannot fence a push yet. Fall back to single keys, which every cluster version can fence.
+                // The cluster cannot fence a push yet. Fall back to transactions, which every cluster version can fence.
                 Err(error) if !import.atomic && fence::needs_upgrade(&error) => {
                     (is_atomic, cause) = (false, "is under a lock, and the cluster's upgrade is not finished");
                     parts.push(push.set);
@@ -108,25 +114,28 @@ pub async fn run(cx: &mut CliContext, import: KvImportArgs) -> anyhow::Result<Ex
             cx.print_json(&skipped.added_to(json!({ "Keys": keys, "Atomic": true })))?;
             return Ok(ExitCode::SUCCESS);
         }
-        writeln!(cx.err, "Warning: all keys are valid, but are written one by one, because the import {cause}")?;
+        writeln!(cx.err, "Warning: all keys are valid, but are written in parts, because the import {cause}")?;
     }
     let bar = match cx.watched && rows.len() >= WORTH_A_BAR {
         true => ProgressBar::new(rows.len() as u64),
         false => ProgressBar::hidden(),
     };
-    let mut keys = Vec::new();
-    for Set { key, value, flags } in rows {
-        let datacenter = import.http.datacenter.clone();
-        let options = PutOptions { flags, datacenter, ..PutOptions::default() };
-        let done = client.kv_put(&key, value.into(), &options).await;
-        if !done.with_context(|| format!("Failed writing data for key {key}"))? {
-            bail!("Failed writing data for key {key}");
+    let mut written = 0;
+    while written < rows.len() {
+        let batch = next_batch(&rows[written..]);
+        // The keys of a refused transaction go one by one. Either they pass, or the error names the key that does not.
+        let is_written = write_together(&client, batch).await?;
+        for row in batch {
+            if !is_written {
+                write_alone(&client, row).await?;
+            }
+            writeln!(cx.text_out(), "Imported: {}", row.key)?;
+            bar.inc(1);
         }
-        writeln!(cx.text_out(), "Imported: {key}")?;
-        keys.push(key);
-        bar.inc(1);
+        written += batch.len();
     }
     bar.finish_and_clear();
+    let keys = Vec::from_iter(rows.iter().map(|row| &row.key));
     cx.print_json(&json!({ "Keys": keys, "Atomic": false }))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -147,8 +156,7 @@ fn parts(rows: &[Set]) -> Vec<Vec<Set>> {
     let mut parts = Vec::<Vec<Set>>::new();
     let mut size = 0;
     for row in BTreeMap::from_iter(rows.iter().map(|row| (&row.key, row))).into_values() {
-        // The value is sent in base64, which takes four bytes for three.
-        let encoded = row.key.len() + row.value.len() / 3 * 4;
+        let encoded = encoded_size(row);
         size += encoded;
         match parts.last_mut() {
             Some(part) if size <= IMPORT_PUSH_BYTES && part.len() < IMPORT_PUSH_KEYS => part.push(row.clone()),
@@ -159,6 +167,51 @@ fn parts(rows: &[Set]) -> Vec<Vec<Set>> {
         }
     }
     parts
+}
+
+/// The value is sent in base64, which takes four bytes for three.
+fn encoded_size(row: &Set) -> usize {
+    row.key.len() + row.value.len() / 3 * 4
+}
+
+/// The first rows, as many as fit into a transaction, and at least one. No key is there twice, so that each of its
+/// values becomes a version.
+fn next_batch(rows: &[Set]) -> &[Set] {
+    let (mut keys, mut size) = (BTreeSet::new(), 0);
+    for row in rows.iter().take(IMPORT_TXN_KEYS) {
+        size += encoded_size(row);
+        if size > IMPORT_TXN_BYTES || !keys.insert(&row.key) {
+            break;
+        }
+    }
+    &rows[..keys.len().max(1)]
+}
+
+/// Writes rows in one transaction. Returns `false` if they must be written one by one.
+async fn write_together(client: &Http, rows: &[Set]) -> anyhow::Result<bool> {
+    let [first, .., last] = rows else { return Ok(false) };
+    let mut operations = Vec::with_capacity(rows.len());
+    for Set { key, value, flags } in rows {
+        operations.push(json!({"KV": {"Verb": "set", "Key": key, "Value": STANDARD.encode(value), "Flags": flags}}));
+    }
+    match client.txn(serde_json::to_vec(&operations)?.into()).await {
+        Ok(response) => Ok(response.errors.is_none_or(|errors| errors.is_empty())),
+        // The transaction may still arrive, and would then undo later writes. With 500, a server has ended it, as it
+        // does at a full quota.
+        Err(error @ Error::Unknown(_)) if error.http_status() != Some(500) => {
+            Err(error).context(format!("Failed writing data for the keys from {} to {}", first.key, last.key))
+        }
+        Err(_) => Ok(false),
+    }
+}
+
+async fn write_alone(client: &Http, Set { key, value, flags }: &Set) -> anyhow::Result<()> {
+    let options = PutOptions { flags: *flags, ..PutOptions::default() };
+    let done = client.kv_put(key, value.clone().into(), &options).await;
+    if !done.with_context(|| format!("Failed writing data for key {key}"))? {
+        bail!("Failed writing data for key {key}");
+    }
+    Ok(())
 }
 
 /// Joins both parts as a path, but keeps a trailing slash, because many tools use such keys as folders.

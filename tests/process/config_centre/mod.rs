@@ -2,6 +2,7 @@
 
 mod drafts;
 mod files;
+mod import;
 mod locks;
 mod permissions;
 mod protections;
