@@ -19,6 +19,7 @@ pub(super) struct MeshIdentity {
     pub datacenter: String,
     /// The ids of the trusted roots.
     roots: Vec<String>,
+    revocations: u64,
 }
 
 impl MeshIdentity {
@@ -27,19 +28,21 @@ impl MeshIdentity {
         let id = id.ok_or_else(|| Error::Operator(format!("{:?} is not the name of a service", leaf.service_uri)))?;
         let trusted = Vec::from_iter(roots.roots.iter().map(|root| &*root.root_cert));
         let tls = MeshTls::new(world, &roots.trust_domain, &trusted, (&leaf.cert_pem, &leaf.private_key_pem.0))?;
-        let roots = roots.roots.iter().map(|root| root.id.clone()).collect();
-        Ok(MeshIdentity { tls, datacenter: id.datacenter, roots })
+        let ids = roots.roots.iter().map(|root| root.id.clone()).collect();
+        Ok(MeshIdentity { tls, datacenter: id.datacenter, roots: ids, revocations: roots.revocations })
     }
 }
 
-/// Ends when all roots that are trusted now have gone at once. An ordinary rotation keeps the old root for a while.
+/// Ends when roots are revoked, or when all trusted ones have gone at once, as after the restore of another cluster's
+/// backup. An ordinary rotation keeps the old root for a while.
 pub(super) fn revocation(identity: &Receiver<MeshIdentity>) -> impl Future<Output = io::Result<()>> + use<> {
     let mut identity = identity.clone();
     let mut trusted = identity.borrow_and_update().roots.clone();
+    let revocations = identity.borrow().revocations;
     async move {
         while identity.changed().await.is_ok() {
             let former = std::mem::replace(&mut trusted, identity.borrow_and_update().roots.clone());
-            if !former.iter().any(|root| trusted.contains(root)) {
+            if identity.borrow().revocations != revocations || !former.iter().any(|root| trusted.contains(root)) {
                 tracing::warn!("a connection is closed, because its root certificate is revoked");
                 return Ok(());
             }

@@ -26,6 +26,13 @@ pub struct Roots {
     pub trust_domain: String,
     /// The active root, and the earlier ones whose certificates can still be valid.
     pub roots: Vec<Root>,
+    /// How often earlier roots were revoked. A proxy closes its connections when this changes. Absent if it is 0.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub revocations: u64,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::formats::Semantics;
 use super::lifecycle::RestoreContext;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Table, TableRow};
@@ -69,6 +70,9 @@ pub struct AuthorityRow {
     pub retired: Vec<RetiredRoot>,
     /// The longest life of leaves that any configuration has had, in seconds.
     pub longest_life: u64,
+    /// How often the earlier roots were revoked. The roots alone do not tell that from ordinary rotations.
+    #[serde(default)]
+    pub revocations: u64,
 }
 
 /// A root that signs no more.
@@ -85,8 +89,6 @@ impl AuthorityRow {
         Some(AuthorityRow { indexes, ..self.clone() })
     }
 }
-
-stored!(AuthorityRow, "certificate authority", version 1);
 
 impl TableRow for AuthorityRow {
     const TABLE: u8 = table::id::AUTHORITY;
@@ -105,6 +107,18 @@ pub enum AuthorityChange {
     },
     /// Forgets the retired roots whose time is over at this moment, in seconds since 1970.
     Prune { now: u64 },
+}
+
+impl AuthorityChange {
+    /// Revokes the retired roots, and keeps the current one.
+    pub(super) const REVOKE_RETIRED: AuthorityChange = AuthorityChange::Prune { now: u64::MAX };
+
+    fn is_revocation(&self) -> bool {
+        match self {
+            AuthorityChange::Set { rotation, .. } => rotation.as_ref().is_some_and(|new| new.retire_until.is_none()),
+            AuthorityChange::Prune { .. } => *self == AuthorityChange::REVOKE_RETIRED,
+        }
+    }
 }
 
 /// A new root.
@@ -142,7 +156,12 @@ impl CertificateAuthority {
         self.rows.get(b"").map(|row| AuthorityRow::clone(row)).unwrap_or_default()
     }
 
-    pub(super) fn change(&mut self, change: &AuthorityChange, step: &mut CommandExecution<'_>) -> Result<bool> {
+    pub(super) fn change(
+        &mut self,
+        change: &AuthorityChange,
+        semantics: Semantics,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<bool> {
         let (mut row, Some(current)) = (self.row(), self.root().cloned()) else { return Ok(false) };
         match change {
             AuthorityChange::Prune { now } => row.retired.retain(|retired| retired.until > *now),
@@ -160,6 +179,9 @@ impl CertificateAuthority {
                     self.rotate(current, rotation, &mut row, step)?;
                 }
             }
+        }
+        if change.is_revocation() && semantics.counts_root_revocations() {
+            row.revocations = row.revocations.wrapping_add(1);
         }
         if matches!(change, AuthorityChange::Set { rotation: Some(_), .. }) || row != self.row() {
             self.rows.insert(Key::from(""), row);

@@ -408,7 +408,7 @@ impl State {
             }
             Command::KeepRoot(root) => self.authority.store_root(root, step)?,
             Command::InstallRoot { root, key } => self.authority.install(root, key, step)?,
-            Command::Authority(change) => self.authority.change(change, step)?,
+            Command::Authority(change) => self.authority.change(change, self.semantics(), step)?,
             Command::Enrollment(change) => {
                 return self.all_or_nothing(step, |state, step| state.change_enrollment(change, step));
             }

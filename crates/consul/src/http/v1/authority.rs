@@ -124,6 +124,7 @@ fn to_api(world: &World, authority: &CertificateAuthority) -> Roots {
     };
     roots.active_root_id.clone_from(&active.root.id);
     roots.trust_domain = format!("{}.consul", active.root.trust_domain);
+    roots.revocations = row.revocations;
     let mut active = root_to_api(active);
     (active.active, active.intermediate_certs) =
         (true, Some(authority::cross_signed(world, authority)).filter(|chain| !chain.is_empty()));

@@ -181,7 +181,7 @@ impl State {
             }
             RotationAction::Begin { plan, mesh, .. } => {
                 if let Some(change) = mesh
-                    && !self.authority.change(change, step)?
+                    && !self.authority.change(change, self.semantics(), step)?
                 {
                     return Ok(false);
                 }
@@ -305,7 +305,7 @@ impl State {
         row.step = RotationStep::Retire;
         row.distrust_stolen_cas();
         if row.plan.compromised && row.replaces(RotatedSecret::Mesh) {
-            self.authority.change(&AuthorityChange::Prune { now: u64::MAX }, step)?;
+            self.authority.change(&AuthorityChange::REVOKE_RETIRED, self.semantics(), step)?;
         }
         if row.replaces(RotatedSecret::Hosts) {
             // A host that was off loses its only token, and gets another when it returns.

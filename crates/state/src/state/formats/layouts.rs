@@ -13,7 +13,7 @@ use crate::state::metadata::ClusterMetadata;
 use crate::state::stored::StateHeader;
 use crate::state::subject::SubjectIndexes;
 use crate::state::table::id;
-use crate::state::{CommandEntry, KvRow, LogTime, SessionRow, history, restore};
+use crate::state::{AuthorityRow, CommandEntry, KvRow, LogTime, SessionRow, history, restore};
 
 /// The structs that have gained fields, and that entries, rows or messages contain.
 pub const GROWN: &[Grown] = &[
@@ -84,6 +84,13 @@ impl Stored for RollRow {
     const VERSION: u8 = 13;
     const OLDEST: u8 = 11;
     const GROWN: &'static [Grown] = &[Grown { name: "RollRow", until: 12, fields: 6 }];
+}
+
+impl Stored for AuthorityRow {
+    const NAME: &'static str = "certificate authority";
+    const VERSION: u8 = 13;
+    const OLDEST: u8 = 1;
+    const GROWN: &'static [Grown] = &[Grown { name: "AuthorityRow", until: 12, fields: 5 }];
 }
 
 impl Stored for ReportRow {

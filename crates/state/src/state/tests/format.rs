@@ -457,6 +457,34 @@ fn the_mesh_keeps_its_format() {
 }
 
 #[test]
+fn revocations_of_roots_are_counted_from_format_13_on() {
+    use crate::secret::Secret;
+    use crate::state::{AuthorityChange, CaRootRotation, ClusterChange};
+    fn rotation(number: u8, retire_until: Option<u64>) -> AuthorityChange {
+        let (root, key) = (CaRoot { id: number.to_string(), ..root() }, Secret("k".into()));
+        let rotation = Some(CaRootRotation { root, key, cross_signed: String::new(), retire_until }.into());
+        AuthorityChange::Set { seen: ((number - 1).to_string(), 0), configuration: None, rotation }
+    }
+    for (version, expected, layout) in [(12, [0; 6], 1), (13, [0, 0, 1, 1, 1, 2], 13)] {
+        let (mut state, first) = (State::default(), CaRoot { id: "0".into(), ..root() });
+        let upgrade = Command::Cluster(ClusterChange::Upgrade { version, new: true });
+        for command in [upgrade, Command::InstallRoot { root: first.into(), key: Secret("k".into()) }] {
+            state.apply(1, &entry(command), &mut Vec::new()).reply.unwrap();
+        }
+        // The second revocation has lost a race with the first.
+        let (ordinary, expiry) = (rotation(1, Some(9)), AuthorityChange::Prune { now: 9 });
+        let [revoking, late, next] = [rotation(2, None), rotation(2, None), rotation(3, Some(9))];
+        let counts = [ordinary, expiry, revoking, late, next, AuthorityChange::REVOKE_RETIRED].map(|change| {
+            state.apply(1, &entry(Command::Authority(change.into())), &mut Vec::new()).reply.unwrap();
+            state.authority().row().revocations
+        });
+        let row = load(rows(&state)).unwrap().authority().row();
+        assert_eq!((counts, row.revocations), (expected, expected[5]));
+        assert_eq!(codec::version(&codec::encode(&row).unwrap()), layout);
+    }
+}
+
+#[test]
 fn the_delay_of_a_restore_keeps_its_format() {
     use crate::state::metadata::ClusterMetadata;
     use crate::state::{ClusterChange, RestoreDelay};
