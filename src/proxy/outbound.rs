@@ -20,7 +20,7 @@ const PROXY_ATTEMPTS: usize = 3;
 /// # Errors
 /// The proxy cannot reach this upstream.
 pub(super) fn check(proxy: &MeshProxy, UpstreamListener { upstream, .. }: &UpstreamListener) -> Result<()> {
-    if upstream.datacenter.is_empty() || upstream.datacenter.eq_ignore_ascii_case(&proxy.identity.borrow().datacenter) {
+    if upstream.is_in(&proxy.identity.borrow().datacenter) {
         return Ok(());
     }
     let name = &upstream.destination_name;

@@ -4,6 +4,8 @@
 //! They are no part of [`ConfigEntry::read`], because the stored data can have entries that break them. In the normal
 //! form, a field that is empty or false is absent.
 
+mod header_value;
+
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
@@ -142,13 +144,19 @@ fn upstream(upstream: &Value) -> ValidationResult {
     within(&upstream["PassiveHealthCheck"], "MaxEjectionPercent", 0, 100)
 }
 
-/// Checks the registration of a proxy that a user is about to write.
+/// Checks the registration of a proxy that a user is about to write in this datacenter.
 ///
 /// # Errors
 /// The first field that is not applied, or that is malformed.
-pub fn registration(proxy: &Proxy) -> ValidationResult {
+pub fn registration(proxy: &Proxy, datacenter: &str) -> ValidationResult {
     if let Some(unapplied) = unapplied::of_registration(proxy).first() {
         return Err(unapplied.to_string());
+    }
+    for (number, (_, upstream)) in proxy.checked_upstreams()?.iter().enumerate() {
+        forbid(
+            !upstream.is_in(datacenter),
+            &format!("quorate lacks a mesh across datacenters: remove Proxy.Upstreams[{number}].Datacenter"),
+        )?;
     }
     expose(&proxy_config::expose(proxy)?).map_err(|reason| format!("Proxy.{reason}"))
 }
@@ -275,9 +283,8 @@ pub fn header_changes(owner: &Value) -> ValidationResult {
                 &format!("{field} cannot change the header {name:?}"),
             )?;
             forbid(has_control(value), &format!("{field}: the value of {name} has a control character"))?;
-            // Envoy reads `%NAME%` as a variable.
-            let has_lone_percent = value.matches('%').count() % 2 == 1;
-            forbid(has_lone_percent, &format!("{field}: in the value of {name}, write '%%' for '%'"))?;
+            let checked = header_value::check_variables(value);
+            checked.map_err(|reason| format!("{field}: in the value of {name}, {reason}"))?;
         }
     }
     Ok(())

@@ -267,6 +267,11 @@ impl Proxy {
 }
 
 impl Upstream {
+    /// Whether a proxy in this datacenter can reach it. A mesh spans only one.
+    pub fn is_in(&self, datacenter: &str) -> bool {
+        self.datacenter.is_empty() || self.datacenter.eq_ignore_ascii_case(datacenter)
+    }
+
     /// The host on which the proxy listens for it.
     pub fn local_host(&self) -> &str {
         if self.local_bind_address.is_empty() { LOOPBACK } else { &self.local_bind_address }

@@ -17,6 +17,7 @@ type Rule = (&'static str, &'static str, &'static str);
 const TRANSPARENT: &str = "transparent proxies";
 const LOCALITY: &str = "routing by locality";
 const RAW_ENVOY: &str = "raw configurations of Envoy";
+const OTHER_METRICS: &str = "outlets for Envoy's metrics other than envoy_prometheus_bind_addr";
 
 const GATEWAY: Rule = ("MeshGateway.Mode", "gateways", "none");
 /// The rules for both kinds of defaults, and for a registration.
@@ -41,6 +42,24 @@ const OF_MESH: &[Rule] = &[
 /// The keys of a `Config` that replace parts of Envoy's configuration. These parts can hold a protection.
 pub const RAW_ENVOY_KEYS: [&str; 4] =
     ["envoy_public_listener_json", "envoy_local_cluster_json", "envoy_listener_json", "envoy_cluster_json"];
+
+/// The key of a `Config` that replaces Envoy's bootstrap file. That file can hold a protection.
+pub const BOOTSTRAP_TEMPLATE_KEY: &str = "envoy_bootstrap_json_tpl";
+
+/// The other keys of a `Config` that Consul applies to Envoy, with their features. A sidecar is safe without them.
+const OPTIONAL_ENVOY_KEYS: [(&str, &str); 11] = [
+    ("envoy_dogstatsd_url", OTHER_METRICS),
+    ("envoy_extra_static_clusters_json", RAW_ENVOY),
+    ("envoy_extra_static_listeners_json", RAW_ENVOY),
+    ("envoy_extra_stats_sinks_json", OTHER_METRICS),
+    ("envoy_listener_tracing_json", RAW_ENVOY),
+    ("envoy_stats_bind_addr", OTHER_METRICS),
+    ("envoy_stats_config_json", RAW_ENVOY),
+    ("envoy_stats_flush_interval", OTHER_METRICS),
+    ("envoy_statsd_url", OTHER_METRICS),
+    ("envoy_telemetry_collector_bind_socket_dir", OTHER_METRICS),
+    ("envoy_tracing_json", RAW_ENVOY),
+];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnappliedField {
@@ -93,6 +112,12 @@ pub fn of_registration(proxy: &Proxy) -> Vec<UnappliedField> {
     found
 }
 
+pub fn of_config(config: &JsonObject) -> Vec<UnappliedField> {
+    let mut found = Vec::new();
+    search_config(&mut found, "", config);
+    found
+}
+
 fn search(found: &mut Vec<UnappliedField>, place: &str, object: &Value, rules: &[Rule]) {
     for &(path, feature, harmless) in rules {
         // A registration keeps the spelling of its author, and HCL makes a list of a block.
@@ -106,9 +131,10 @@ fn search(found: &mut Vec<UnappliedField>, place: &str, object: &Value, rules: &
 
 /// Other keys of a `Config` stay allowed, because they are for proxies of any kind.
 fn search_config(found: &mut Vec<UnappliedField>, place: &str, config: &JsonObject) {
-    for key in RAW_ENVOY_KEYS.into_iter().chain(["envoy_listener_tracing_json"]) {
+    let protecting = RAW_ENVOY_KEYS.into_iter().chain([BOOTSTRAP_TEMPLATE_KEY]).map(|key| (key, RAW_ENVOY));
+    for (key, feature) in protecting.chain(OPTIONAL_ENVOY_KEYS) {
         if config.get(key).is_some_and(|value| !says_nothing(value)) {
-            found.push(UnappliedField { path: format!("{place}Config.{key}"), feature: RAW_ENVOY });
+            found.push(UnappliedField { path: format!("{place}Config.{key}"), feature });
         }
     }
 }
@@ -138,6 +164,10 @@ mod tests {
             "UpstreamConfig": {"Overrides": [{"Name": "a"}, {"Name": "b", "EnvoyListenerJSON": "{}"}]}});
         let found = of_entry(&ConfigEntry::read(entry).unwrap());
         assert_eq!(paths(found), ["Mode", "UpstreamConfig.Overrides[1].EnvoyListenerJSON"]);
+
+        let entry = json!({"Kind": "proxy-defaults", "Name": "global",
+            "Config": {"envoy_dogstatsd_url": "udp://127.0.0.1:8125", "envoy_statsd_url": "", "other": 1}});
+        assert_eq!(paths(of_entry(&ConfigEntry::read(entry).unwrap())), ["Config.envoy_dogstatsd_url"]);
 
         let text = r#"name = "web" connect { sidecar_service { proxy { expose { checks = true }
             config { envoy_public_listener_json = "{}" envoy_stats_tags = ["a=b"] }

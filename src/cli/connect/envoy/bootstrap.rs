@@ -8,6 +8,8 @@ use anyhow::{Context as _, anyhow, bail};
 use serde_json::{Map, Value, json};
 
 use super::bind_address;
+use crate::api::decode::says_nothing;
+use crate::api::unapplied::BOOTSTRAP_TEMPLATE_KEY;
 use crate::client::address::Address;
 
 /// The names of the static clusters, as in Consul.
@@ -18,21 +20,6 @@ const TOKEN_SECRET: &str = "agent_token";
 /// The largest regular expression that Envoy accepts, in RE2's instructions. With its default of 100 it would reject
 /// the intentions, which come as one expression.
 const REGEX_PROGRAM_SIZE: u32 = 1 << 30;
-
-/// Consul's settings of a proxy that change the bootstrap file, and that quorate does not apply.
-const UNSUPPORTED_SETTINGS: [&str; 11] = [
-    "envoy_bootstrap_json_tpl",
-    "envoy_dogstatsd_url",
-    "envoy_extra_static_clusters_json",
-    "envoy_extra_static_listeners_json",
-    "envoy_extra_stats_sinks_json",
-    "envoy_stats_bind_addr",
-    "envoy_stats_config_json",
-    "envoy_stats_flush_interval",
-    "envoy_statsd_url",
-    "envoy_telemetry_collector_bind_socket_dir",
-    "envoy_tracing_json",
-];
 
 pub struct EnvoyBootstrap {
     pub proxy_id: String,
@@ -63,10 +50,10 @@ impl EnvoyBootstrap {
     /// # Errors
     /// If a setting is invalid or not supported.
     pub fn to_json(&self) -> anyhow::Result<Value> {
-        if let Some(name) = UNSUPPORTED_SETTINGS.iter().find(|name| self.settings.contains_key(**name)) {
+        if self.settings.get(BOOTSTRAP_TEMPLATE_KEY).is_some_and(|template| !says_nothing(template)) {
             bail!(
-                "the proxy's setting {name} is not supported: remove it from the registration or from proxy-defaults, \
-                 or pass -no-central-config"
+                "the proxy's setting {BOOTSTRAP_TEMPLATE_KEY} is not supported. Remove it from the registration or \
+                 from proxy-defaults, or pass -no-central-config"
             );
         }
         let (mut clusters, mut listeners) = (vec![self.agent_cluster()], Vec::new());

@@ -20,6 +20,7 @@ use self::bootstrap::{AgentTls, EnvoyBootstrap};
 use crate::api::catalog::Service;
 use crate::api::config_entry::{GLOBAL, PROXY_DEFAULTS};
 use crate::api::sidecar::PROXY;
+use crate::api::unapplied;
 use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::output::INDENT;
@@ -42,9 +43,10 @@ const HOT_RESTART_OPTIONS: [&str; 5] =
 
 /// Runs Envoy as a sidecar proxy, or prints its bootstrap file
 ///
-/// Envoy gets its certificates, upstreams, routes and intentions from the agent, which needs ports.grpc or
-/// ports.grpc_tls. The ACL token needs service:write on your service. Envoy replaces this process, and reads the token
-/// from a file without a name.
+/// Envoy gets its certificates, upstreams, routes and intentions from the agent. The agent needs ports.grpc or
+/// ports.grpc_tls. The ACL token needs service:write on your service.
+///
+/// Envoy replaces this process. It reads the token from a file without a name.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate connect envoy -sidecar-for=web\n  \
@@ -57,7 +59,7 @@ pub struct ConnectEnvoyArgs {
     /// Run as the proxy that is registered with this id [env: CONNECT_PROXY_ID]
     #[arg(long, value_name = "ID")]
     proxy_id: Option<String>,
-    /// Print the bootstrap file, which contains the token, instead of running Envoy
+    /// Print the bootstrap file instead of running Envoy. The file contains the token
     #[arg(long, conflicts_with = "options")]
     bootstrap: bool,
     /// The program to run
@@ -69,7 +71,7 @@ pub struct ConnectEnvoyArgs {
     /// Do not check -envoy-version
     #[arg(long)]
     ignore_envoy_compatibility: bool,
-    /// The address of Envoy's admin port; each Envoy of a host needs its own
+    /// The address of Envoy's admin port. Each Envoy of a host needs its own
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:19000", value_parser = bind_address)]
     admin_bind: SocketAddr,
     /// A file to which Envoy logs the requests to its admin port
@@ -84,7 +86,7 @@ pub struct ConnectEnvoyArgs {
     /// The port of -envoy-ready-bind-address
     #[arg(long, value_name = "PORT")]
     envoy_ready_bind_port: Option<u16>,
-    /// The path of the metrics at the address in the proxy's setting envoy_prometheus_bind_addr
+    /// The path of Envoy's metrics. The proxy's setting envoy_prometheus_bind_addr gives their address
     #[arg(long, value_name = "PATH", default_value = "/metrics")]
     prometheus_scrape_path: String,
     /// Ignore the settings envoy_* of the registration and of proxy-defaults
@@ -130,6 +132,10 @@ pub async fn run(cx: &mut CliContext, flags: ConnectEnvoyArgs) -> anyhow::Result
         metrics_path: flags.prometheus_scrape_path,
     };
     let file = bootstrap.to_json()?;
+    // Only stored data has these. Nomad could start no sidecar if they failed the command.
+    for field in unapplied::of_config(&bootstrap.settings) {
+        cx.warn(&format!("{field} from the registration or from proxy-defaults"));
+    }
     if flags.bootstrap {
         if bootstrap.token.is_some() && has_management_token(&agent).await.is_ok_and(|has_it| has_it) {
             cx.warn(&format!(

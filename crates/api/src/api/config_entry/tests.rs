@@ -87,6 +87,8 @@ fn what_consul_refuses_can_be_read_but_is_not_valid() {
         ("resolver", r#"load_balancer { ring_hash_config { minimum_ring_size = 8 } }"#, "ring_hash"),
         ("resolver", hash(r#"field = "header""#).as_str(), "FieldValue"),
         ("splitter", r#"splits = [{ weight = 50 }, { weight = 50 service = "web" }]"#, "twice"),
+        ("splitter", r#"splits = [{ weight = 100 request_headers { set { a = "%foo%" } } }]"#, "variable %foo%"),
+        ("router", r#"routes = [{ destination { response_headers { add { a = "%SECRET(b)%" } } } }]"#, "%SECRET(b)%"),
         ("router", matching(r#"path_exact = "a""#).as_str(), "'/'"),
         ("router", matching(r#"methods = ["get", "GET"]"#).as_str(), "twice"),
         ("router", matching(r#"header = [{ name = "x" }]"#).as_str(), "exactly one"),

@@ -269,7 +269,7 @@ pub async fn register(call: HttpCall, body: Body) -> HandlerResult {
     all.service.check_proxy().map_err(|reason| HttpError::bad_request(format!("Validation failed: {reason}")))?;
     let requested = Vec::from_iter(all.clone().definitions());
     for definition in requested.iter().filter(|definition| definition.kind == PROXY) {
-        let checked = quorate_api::validate::registration(&definition.proxy);
+        let checked = quorate_api::validate::registration(&definition.proxy, &call.context.identity.datacenter);
         checked.map_err(|reason| HttpError::bad_request(format!("Validation failed: {reason}")))?;
     }
     let authorized =
