@@ -21,6 +21,8 @@ pub struct Grpc {
 pub struct GrpcListener {
     pub addrs: Vec<SocketAddr>,
     pub sockets: Vec<PathBuf>,
+    /// Whether it is on loopback only because the configuration has no address for it.
+    pub has_default_address: bool,
     pub socket_owner: SocketOwner,
     /// `None` without TLS.
     pub certificates: Option<Certificates>,
@@ -52,10 +54,11 @@ fn certificates(read: &SettingReader) -> Result<Certificates> {
 /// The port hands out private keys, so `client_addr` does not open it to other hosts.
 fn listener(read: &SettingReader, key: &str, port: u16, certificates: Option<Certificates>) -> Result<GrpcListener> {
     let listeners::ListenTargets { mut addresses, sockets } = listeners::read_targets(read, key, Some(port))?;
-    if addresses.is_empty() && sockets.is_empty() {
+    let has_default_address = addresses.is_empty() && sockets.is_empty();
+    if has_default_address {
         addresses.push(Ipv4Addr::LOCALHOST.into());
     }
     let socket_owner = if sockets.is_empty() { SocketOwner::default() } else { listeners::read_socket_owner(read)? };
     let addrs = addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect();
-    Ok(GrpcListener { addrs, sockets, socket_owner, certificates })
+    Ok(GrpcListener { addrs, sockets, has_default_address, socket_owner, certificates })
 }

@@ -84,7 +84,7 @@ pub static ROUTES: &[HttpRoute] = &[
 /// `GET /v1/agent/self`
 pub async fn get_self(call: HttpCall) -> HandlerResult {
     let style = call.style();
-    let identity = &call.context.identity;
+    let (identity, grpc) = (&call.context.identity, sidecar_ports(&call));
     let body = AgentSelf {
         config: AgentConfig {
             datacenter: &identity.datacenter,
@@ -101,21 +101,29 @@ pub async fn get_self(call: HttpCall) -> HandlerResult {
         member: members::local_member(&call.context).await?,
         stats: stats(&call.context),
         meta: BTreeMap::from([("consul-network-segment", ""), ("consul-version", CONSUL_VERSION)]),
-        xds: sidecar_ports(&call.context).map(xds_support),
+        xds: grpc.map(xds_support),
     };
     let mut body = serde_json::to_value(&body).unwrap_or_default();
     for (name, value) in &call.context.config.node_meta {
         body["Meta"][name] = value.as_str().into();
     }
-    for (name, value) in fingerprint(&call.context) {
+    for (name, value) in fingerprint(&call.context, grpc) {
         body["DebugConfig"][name] = value;
     }
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
 }
 
-/// The ports of xDS, if sidecars work at this agent. Nomad places them on every host that reports a port.
-fn sidecar_ports(context: &HttpContext) -> Option<XdsPorts> {
-    if context.config.mesh.enabled { context.xds.ports.get().copied() } else { None }
+/// The ports of xDS at which the caller's sidecars work. Nomad places them on every host that reports a port, and by
+/// default dials it at the address of the HTTP API. An operator who has chosen a port's address tells Nomad too.
+fn sidecar_ports(call: &HttpCall) -> Option<XdsPorts> {
+    let (config, mut ports) = (&call.context.config, *call.context.xds.ports.get()?);
+    let is_on_loopback = call.peer.is_none_or(|peer| peer.to_canonical().is_loopback());
+    for (listener, port) in [(&config.grpc.plain, &mut ports.plaintext), (&config.grpc.tls, &mut ports.tls)] {
+        if !is_on_loopback && matches!(listener, Some(Ok(listener)) if listener.has_default_address) {
+            *port = -1;
+        }
+    }
+    (config.mesh.enabled && ports.plaintext.max(ports.tls) >= 0).then_some(ports)
 }
 
 fn xds_support(ports: XdsPorts) -> XdsSupport {
@@ -146,9 +154,9 @@ async fn xds_addresses(call: HttpCall) -> HandlerResult {
 }
 
 /// The further fields of `DebugConfig`, from which Nomad and other programs learn what this agent offers.
-fn fingerprint(context: &HttpContext) -> [(&'static str, serde_json::Value); 12] {
+fn fingerprint(context: &HttpContext, grpc: Option<XdsPorts>) -> [(&'static str, serde_json::Value); 12] {
     let dns = context.config.dns_addrs.iter().flat_map(|addr| ["tcp", "udp"].map(|way| format!("{way}://{addr}")));
-    let grpc = sidecar_ports(context).unwrap_or(XdsPorts { plaintext: -1, tls: -1 });
+    let grpc = grpc.unwrap_or(XdsPorts { plaintext: -1, tls: -1 });
     [
         ("ACLsEnabled", context.access.is_on().into()),
         ("AdvertiseAddrLAN", context.identity.advertise.to_string().into()),
