@@ -297,6 +297,44 @@ fn a_busy_port_and_a_missing_certificate_are_problems_of_a_running_agent() {
 }
 
 #[test]
+fn a_stored_field_that_is_not_applied_is_a_problem_and_a_new_one_is_refused() {
+    let entry =
+        json!({"Kind": "proxy-defaults", "Name": "global", "Config": {"envoy_dogstatsd_url": "udp://127.0.0.1:1"}});
+    let (_agent, api, _) = start(&[&format!("-hcl={}", json!({"config_entries": {"bootstrap": [entry]}}))]);
+    wait_until("the problem", || problems(&api, "config_not_applied").contains("remove Config.envoy_dogstatsd_url"));
+    assert!(problems(&api, "config_not_applied").contains("proxy-defaults/global"));
+    let refused = api.send("PUT", "/v1/config", entry.to_string());
+    assert!(refused.status == 501 && refused.text().contains("envoy_dogstatsd_url"), "{}", refused.text());
+
+    api.put("/v1/config", json!({"Kind": "proxy-defaults", "Name": "global"}));
+    wait_for("its end", "", || problems(&api, "config_not_applied"));
+}
+
+#[test]
+fn an_upstream_in_another_datacenter_is_refused() {
+    let (_agent, api, _) = start(&[]);
+    for (datacenter, status) in [("", 200), ("DC1", 200), ("dc2", 400)] {
+        let upstream = json!({"DestinationName": "db", "LocalBindPort": 2, "Datacenter": datacenter});
+        let sidecar = json!({"Check": {"TTL": "1h"}, "Proxy": {"Upstreams": [upstream]}});
+        let service = json!({"Name": "web", "Port": 1, "Connect": {"SidecarService": sidecar}});
+        let response = api.send("PUT", "/v1/agent/service/register", service.to_string());
+        assert_eq!((response.status, response.text().contains("Upstreams[0].Datacenter")), (status, status == 400));
+    }
+}
+
+#[test]
+fn reads_beyond_the_budget_are_a_problem() {
+    let (_agent, api, port) = start(&[r#"-hcl=limits { memory = "256MiB" }"#]);
+    // Each needs three feeds.
+    let names = Vec::from_iter((0..600).map(|number| format!("service{number}")));
+    let mut client = AdsClient::grpc(port, "");
+    client.subscribe(Listener, &Vec::from_iter(names.iter().map(String::as_str)));
+    wait_until("the problem", || problems(&api, "resource_incomplete").contains("reads for 127.0.0.1"));
+    drop(client);
+    wait_for("its end", "", || problems(&api, "resource_incomplete"));
+}
+
+#[test]
 fn the_port_for_tls_takes_a_replaced_certificate() {
     let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
     let source = |name: &str| format!("{}/tests/process/certificates/{name}", env!("CARGO_MANIFEST_DIR"));

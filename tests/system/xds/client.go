@@ -38,18 +38,11 @@ func call(channel *grpc.ClientConn, method string, headers []string) string {
 		ctx = metadata.AppendToOutgoingContext(ctx, name, value)
 	}
 	var response string
-	for {
-		err := channel.Invoke(ctx, method, "", &response, grpc.ForceCodec(rawCodec{}))
-		if err == nil {
-			return response
-		}
+	if err := channel.Invoke(ctx, method, "", &response, grpc.ForceCodec(rawCodec{})); err != nil {
 		log.Print(err)
-		// The library uses a new route before its own balancer has the route's cluster. Such a call was not sent.
-		if !strings.Contains(err.Error(), "unknown cluster selected for RPC") {
-			return fmt.Sprintf("error-%d", status.Code(err))
-		}
-		time.Sleep(10 * time.Millisecond)
+		return fmt.Sprintf("error-%d", status.Code(err))
 	}
+	return response
 }
 
 func main() {

@@ -32,6 +32,7 @@ KINDS = ("go", "java", "python", "envoy")
 DEADLINE_EXCEEDED, UNAVAILABLE = "error-4", "error-14"
 # A gRPC client takes this much silence for a missing resource.
 SILENCE_SECONDS = 15
+ROUTE_CHANGES = 30
 
 
 def fits(answers: Counter[str], weights: Mapping[str, float]) -> bool:
@@ -172,6 +173,29 @@ def rules(shop: Shop) -> None:
         shop.expect("without rules, all instances get calls", {"a": 1, "b": 1, "c": 1})
 
 
+def changing_routes(shop: Shop) -> None:
+    """Each change leads to a cluster that the clients do not have, while they call without a pause."""
+
+    def call(client: Client) -> None:
+        call_without_failure(client, 20)
+
+    def reaches_only(client: Client, instances: set[str]) -> bool:
+        return call_without_failure(client, 4).keys() <= instances
+
+    clients = [client for client in shop.clients if client.kind != "envoy"]
+    with repeating(*(partial(call, client) for client in clients), pause=0):
+        for number in range(ROUTE_CHANGES):
+            version, instances = [("v1", {"a", "b"}), ("v2", {"c"})][number % 2]
+            subsets = {f"s{number}": {"Filter": f"Service.Meta.version == {version}"}}
+            write_entry(shop.back, "service-resolver", "cart", Subsets=subsets, DefaultSubset=f"s{number}")
+            for client in clients:
+                end = time.monotonic() + 60
+                while not reaches_only(client, instances):
+                    assert time.monotonic() < end, f"{client.kind} has not followed change {number}"
+        shop.back.request("DELETE", "/v1/config/service-resolver/cart")
+    shop.expect(f"no call fails during {ROUTE_CHANGES} changes to a new subset", {"a": 1, "b": 1, "c": 1})
+
+
 def outages(shop: Shop) -> None:
     with shop.keep_calling():
         leader = shop.cluster.wait_for_leader()
@@ -202,8 +226,7 @@ def outages(shop: Shop) -> None:
 def nothing_healthy(shop: Shop) -> None:
     for name in "ac":
         write(shop.back, f"/v1/agent/service/maintenance/{name}?enable=true")
-    # Java's library ignores an update without instances, as the guide says.
-    for client in (client for client in shop.clients if client.kind != "java"):
+    for client in shop.clients:
         wait_until(f"calls of {client.kind} to fail", lambda client=client: client.call(5) == {UNAVAILABLE: 5}, seconds=120)
         ok(f"without a healthy instance, calls of {client.kind} fail")
     write(shop.back, "/v1/agent/service/maintenance/b?enable=false")
@@ -213,7 +236,7 @@ def nothing_healthy(shop: Shop) -> None:
 def test(kinds: Sequence[str]) -> None:
     with cluster_of(3) as cluster:
         shop = Shop(cluster, kinds)
-        for step in (instances, rules, outages, nothing_healthy):
+        for step in (instances, rules, changing_routes, outages, nothing_healthy):
             step(shop)
         rows = shop.front.host.run("quorate xds clients").splitlines()[1:]
         expected = ["sidecar" if kind == "envoy" else "grpc" for kind in kinds]

@@ -9,8 +9,9 @@ import threading
 from functools import partial
 from pathlib import Path
 
-from harness import Agent, Cluster, Host, send, wait_until
+from harness import NETWORKS, Agent, Cluster, Host, call, send, wait_until
 from scene import (
+    ACL,
     ADMIN_TOKEN,
     PORTS,
     Client,
@@ -26,7 +27,6 @@ from scene import (
     reaches,
     start_backend,
     write,
-    write_entry,
 )
 
 
@@ -135,6 +135,31 @@ def with_tls(cluster: Cluster, plain: Agent) -> None:
     ok("Envoy refuses an agent whose certificate has another name")
 
 
+def stored_settings(cluster: Cluster) -> None:
+    """A write cannot have these settings, but the agent's own file can."""
+    services = [
+        {"name": name, "port": 1, "token": ADMIN_TOKEN, "connect": {"sidecar_service": {"proxy": {"config": {setting: "x"}}}}}
+        for name, setting in (("metrics", "envoy_statsd_url"), ("template", "envoy_bootstrap_json_tpl"))
+    ]
+    host = add_agent(cluster, "stored", services=services).host
+    assert "remove Config.envoy_statsd_url" in host.run("quorate connect envoy -sidecar-for=metrics -bootstrap 2>&1 >/dev/null")
+    refuses(host, "quorate connect envoy -sidecar-for=template -bootstrap", "envoy_bootstrap_json_tpl")
+    ok("connect envoy names a setting that it does not apply, and fails only if that could protect")
+
+
+def ports_for_nomad(cluster: Cluster) -> None:
+    """Nomad dials the reported port at the address at which it has asked. Here that is not loopback."""
+    address = f"{NETWORKS['shared']}.1"
+    for addresses, is_reported in (({}, False), ({"grpc": "127.0.0.1"}, True)):
+        host, grpc = new_host("nomad"), next(PORTS)
+        agent = cluster.add(host, acl=ACL, ports={"grpc": grpc}, addresses={"http": f"{host.address} {address}"} | addresses)
+        for asked, expected in ((host.address, True), (address, is_reported)):
+            own = wait_until("the agent", partial(call, "GET", f"http://{asked}:8500/v1/agent/self", None, {"X-Consul-Token": ADMIN_TOKEN}))
+            assert (own["DebugConfig"]["GRPCPort"], bool(own.get("xDS"))) == (grpc if expected else -1, expected), (addresses, asked)
+        agent.stop()
+    ok("a port that is on loopback by default is reported only on loopback")
+
+
 def test() -> None:
     with cluster_of(1) as cluster:
         agent = add_agent(cluster, "plain")
@@ -142,6 +167,5 @@ def test() -> None:
         tokens(cluster, agent)
         nomad(agent, "web", 8502)
         with_tls(cluster, agent)
-        write_entry(agent, "proxy-defaults", "global", Config={"envoy_statsd_url": "udp://127.0.0.1:8125"})
-        refuses(agent.host, "quorate connect envoy -sidecar-for=db -bootstrap", "envoy_statsd_url")
-        ok("connect envoy names a setting that it does not apply")
+        stored_settings(cluster)
+        ports_for_nomad(cluster)

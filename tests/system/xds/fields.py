@@ -26,6 +26,12 @@ BALANCERS = [
     {"Policy": "maglev", "HashPolicies": HASHES},
     {"Policy": "random"},
 ]
+ADDRESSES = ("DOWNSTREAM_LOCAL", "DOWNSTREAM_REMOTE", "UPSTREAM_REMOTE")
+VARIABLES = [
+    *(f"{address}_{part}" for address in ADDRESSES for part in ("ADDRESS", "ADDRESS_WITHOUT_PORT", "PORT")),
+    *("HOSTNAME", "PROTOCOL", "RESPONSE_CODE", "RESPONSE_CODE_DETAILS", "RESPONSE_FLAGS", "START_TIME", "START_TIME(%s.%3f)"),
+    *("UPSTREAM_CLUSTER", "UPSTREAM_HOST", "UPSTREAM_PEER_URI_SAN", "REQ(:path)", "RESP(content-length)"),
+]
 SUBSETS = {version: {"Filter": f"Service.Meta.version == {version}"} for version in ("v1", "v2", "v3")}
 
 
@@ -100,7 +106,9 @@ def http(agent: Agent) -> None:
     outbound = {"Limits": limits, "PassiveHealthCheck": ejection, "BalanceOutboundConnections": "exact_balance"}
     write_entry(agent, "service-defaults", "web", UpstreamConfig={"Defaults": outbound})
     write_entry(agent, "service-splitter", "api", Splits=[{"Weight": 100, "ResponseHeaders": {"Set": {"canary": "10%%"}}}])
-    rewrite = {"PrefixRewrite": "/new/", "RequestHeaders": {"Remove": ["role"], "Add": {"via": "mesh"}}}
+    variables = {"Set": {"x-all": " ".join(f"%{name}%" for name in VARIABLES), "x-from": "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"}}
+    changes = {"RequestHeaders": variables | {"Remove": ["role"], "Add": {"via": "mesh"}}, "ResponseHeaders": variables}
+    rewrite = {"PrefixRewrite": "/new/", **changes}
     write_entry(agent, "service-router", "api", Routes=[{"Match": {"HTTP": {"PathPrefix": "/old/"}}, "Destination": rewrite}])
     sidecars = [
         Sidecar.register(agent, "api", "api", Port=local).start("envoy"),
@@ -114,7 +122,7 @@ def http(agent: Agent) -> None:
     allow(agent, "api", "web")
     wait_until("an allowed request", lambda: get(upstream, "/")["status"] == 200)
     seen = get(upstream, "/old/a")
-    assert [seen.get(name) for name in ("path", "role", "via", "canary")] == ["/new/a", None, "mesh", "10%"], seen
+    assert [seen.get(name) for name in ("path", "role", "via", "canary", "x-from")] == ["/new/a", None, "mesh", "10%", "127.0.0.1"], seen
     caller = seen["x-forwarded-client-cert"]
     assert caller.endswith("/svc/web") and "forged" not in caller, caller
     assert not any(sidecar.rejected_updates() for sidecar in sidecars)

@@ -177,14 +177,14 @@ def reaches(port: int) -> bool:
 
 
 @contextmanager
-def repeating(*actions: Callable[[], None]) -> Iterator[None]:
+def repeating(*actions: Callable[[], None], pause: float = 0.02) -> Iterator[None]:
     """Repeats each action in a thread of its own during a block, and at least once. Raises the first failure."""
     finished, failures = threading.Event(), list[Exception]()
 
     def repeat(action: Callable[[], None]) -> None:
         try:
             action()
-            while not finished.wait(0.02):
+            while not finished.wait(pause):
                 action()
         except Exception as failure:
             failures.append(failure)

@@ -4,7 +4,9 @@ import itertools
 import os
 import random
 import socket
+import socketserver
 import ssl
+import threading
 import time
 from collections import Counter
 from collections.abc import Mapping
@@ -13,6 +15,7 @@ from functools import partial
 from harness import Agent, wait_until
 from scene import (
     PORTS,
+    Echo,
     Sidecar,
     add_agent,
     allow,
@@ -153,19 +156,55 @@ def rotation() -> None:
             time.sleep(2 * drain_seconds)
         ok(f"three rotations of the CA drop none of {len(held)} open and {next(opened)} new connections")
 
-        stolen = identity(front, "web-proxy")
-        assert admits(sidecars[0], stolen)
-        front.host.run("quorate connect ca rotate -revoke")
-        wait_until("Envoy to refuse a revoked certificate", lambda: not admits(sidecars[0], stolen), seconds=60)
-        for (caller_name, callee), port in ports.items():
-            wait_until(f"{caller_name} to reach {callee} again", partial(reaches, port), seconds=60)
-        ok("after a rotation with -revoke, Envoy refuses an old certificate")
+        for _ in range(2):
+            stolen = identity(front, "web-proxy")
+            opened_by_thief = connect_as(stolen, sidecars[0])
+            assert all(map(echoes, (opened_by_thief, *held.values())))
+            front.host.run("quorate connect ca rotate -revoke")
+            began = time.monotonic()
+            wait_until("Envoy to refuse a revoked certificate", lambda stolen=stolen: not admits(sidecars[0], stolen), seconds=60)
+            seconds = max(seconds_until_closed(connection, began, 60) for connection in (opened_by_thief, *held.values()))
+            for (caller_name, callee), port in ports.items():
+                wait_until(f"{caller_name} to reach {callee} again", partial(reaches, port), seconds=60)
+            held.update({pair: connect(port) for pair, port in ports.items()})
+            ok(f"after a rotation with -revoke, Envoy refuses an old certificate, and all connections end within {seconds:.1f} s")
+
+        for agent in (front, back):
+            agent.stop()
+            agent.start()
+            wait_until(f"Envoy at {agent.name}", lambda agent=agent: agent.request("GET", "/v1/agent/xds"), seconds=120)
+        front.host.run("quorate connect ca rotate")
+        time.sleep(3 * drain_seconds)
+        assert all(map(echoes, held.values())), "a restart or a rotation after a revocation has closed a connection"
+        ok("after that, restarted agents and an ordinary rotation drop no connection")
         for agent in (front, back):
             require_no_rejection(agent)
 
 
-def seconds_until_closed(connection: socket.socket, began: float) -> float:
-    wait_until("the end of a connection", lambda: not echoes(connection), seconds=900, pause=0.05)
+def false_upstream() -> None:
+    """A thief of the root poses as an upstream. Only the caller's Envoy can end that connection."""
+    with cluster_of(1) as cluster:
+        agent, upstream = add_agent(cluster, "front"), next(PORTS)
+        identity(agent, "db")
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(f"{agent.host.files}/leaf.pem")
+        server = socketserver.ThreadingTCPServer(("127.0.0.1", next(PORTS)), Echo)
+        server.socket, server.daemon_threads = context.wrap_socket(server.socket, server_side=True), True
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        service = {"Name": "db", "Address": "127.0.0.1", "Port": server.server_address[1], "Connect": {"Native": True}}
+        write(agent, "/v1/agent/service/register", service)
+        Sidecar.register(agent, "web", "web", {"db": upstream}, Port=echo_port()).start("envoy", "--drain-time-s", "2")
+        wait_until("the upstream", partial(reaches, upstream), seconds=120)
+        held = connect(upstream)
+        assert echoes(held)
+        agent.host.run("quorate connect ca rotate -revoke")
+        seconds = seconds_until_closed(held, time.monotonic(), 60)
+        assert not reaches(upstream)
+        ok(f"Envoy closes its connection to an upstream with a revoked certificate after {seconds:.1f} s")
+
+
+def seconds_until_closed(connection: socket.socket, began: float, limit: int = 900) -> float:
+    wait_until("the end of a connection", lambda: not echoes(connection), seconds=limit, pause=0.05)
     return time.monotonic() - began
 
 

@@ -120,9 +120,15 @@ impl CacheRegistry {
             }
             for (input, feed) in &state.feeds {
                 // An outage is a problem of its own.
-                if let Some(error @ (Error::Request(_) | Error::TooLarge(_) | Error::Bug(_))) = &feed.failure {
-                    all.insert(feed::describe(input), error.to_string());
-                }
+                let (subject, error) = match &feed.failure {
+                    Some(error @ (Error::Request(_) | Error::TooLarge(_) | Error::Bug(_))) => {
+                        (feed::describe(input), error)
+                    }
+                    // A used budget refuses many feeds for one reason.
+                    Some(error @ Error::Busy(_)) => (format!("reads for {}", cache.identity.address), error),
+                    _ => continue,
+                };
+                all.insert(subject, error.to_string());
             }
         }
         all
@@ -230,7 +236,7 @@ impl ResourceCache {
             }
             CacheKey::Resource(kind, name) => {
                 let built = resources::build(client, *kind, name, inputs);
-                let is_denied = *client == Client::Grpc && is_empty_by_denial(&built, inputs);
+                let is_denied = !matches!(client, Client::Sidecar(_)) && is_empty_by_denial(&built, inputs);
                 let value = match built.outcome {
                     _ if is_denied => CacheValue::Denied(format!(
                         "the token may not read {name:?}: it needs service:read on the service, and node:read on its nodes"
@@ -317,7 +323,7 @@ fn is_empty_by_denial(built: &Built<Any>, inputs: &Inputs) -> bool {
     built.used.iter().any(|input| is_denied(inputs, input))
         && match &built.outcome {
             Outcome::Ready(resource) if resource.type_url == ResourceType::Endpoints.type_url() => {
-                ClusterLoadAssignment::decode(resource.value.clone()).is_ok_and(|decoded| decoded.endpoints.is_empty())
+                ClusterLoadAssignment::decode(resource.value.clone()).is_ok_and(|it| resources::is_empty(&it))
             }
             Outcome::Ready(_) | Outcome::Pending => false,
             Outcome::Absent => true,
@@ -351,9 +357,9 @@ fn sidecar_service(client: &Client, inputs: &Inputs) -> (CacheValue, BTreeSet<In
 
 fn describe(key: &EntryKey) -> String {
     match key {
-        (Client::Grpc, CacheKey::Resource(kind, name)) => format!("{kind:?} {name} of gRPC clients"),
+        (Client::Grpc | Client::GrpcJava, CacheKey::Resource(kind, name)) => format!("{kind:?} {name} of gRPC clients"),
         (Client::Sidecar(id), CacheKey::Resource(kind, name)) => format!("{kind:?} {name} of {id}"),
         (Client::Sidecar(id), _) => id.clone(),
-        (Client::Grpc, _) => "gRPC clients".into(),
+        (Client::Grpc | Client::GrpcJava, _) => "gRPC clients".into(),
     }
 }

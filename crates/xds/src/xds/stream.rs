@@ -83,6 +83,7 @@ impl NewStream {
             Err(status) => return end(&status),
         };
         let is_sidecar = node.has_flag("sidecar");
+        let mut subscriptions = Subscriptions::new(is_sidecar, context.world.clock.now());
         let token = match node.text("token") {
             Some(token) if self.token.0.is_empty() => Secret(token.into()),
             _ => self.token.clone(),
@@ -93,13 +94,16 @@ impl NewStream {
         if let Some(audited) = audited {
             audited.end(admitted.as_ref().map_or_else(StreamStatus::http, |()| StatusCode::OK).as_u16());
         }
-        let mut subscriptions = Subscriptions::new(is_sidecar);
         if let Err(status) = admitted {
             return if is_sidecar { end_sidecar(&service, &mut subscriptions, status) } else { end(&status) };
         }
 
         let id = service.ids.fetch_add(1, Relaxed);
-        let client = if is_sidecar { Client::Sidecar(node.id.clone()) } else { Client::Grpc };
+        let client = match node.user_agent_name.as_str() {
+            _ if is_sidecar => Client::Sidecar(node.id.clone()),
+            "gRPC Java" => Client::GrpcJava,
+            _ => Client::Grpc,
+        };
         let mut open = Box::new(OpenStream {
             id,
             account: self.client.connection.account(identity.budget_client()),

@@ -2,12 +2,14 @@
 //!
 //! Envoy's page "xDS REST and gRPC protocol" has the rules. Start with [`Subscriptions::plan`].
 
+mod announcement;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use self::announcement::Preparation;
 use super::cache::{CacheKey, CacheValue, EncodedResource};
 use super::messages::DiscoveryRequest;
 use super::resources::ResourceType;
@@ -31,6 +33,9 @@ pub(super) struct Subscriptions {
     types: BTreeMap<ResourceType, Subscription>,
     /// The number of responses so far.
     version: u64,
+    /// When the first request came, until the client answers a response. Any request before that answer may have waited
+    /// unread since then, while the token was checked.
+    asked_at: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -61,8 +66,8 @@ pub(super) struct PlannedResponse {
 }
 
 impl Subscriptions {
-    pub fn new(is_sidecar: bool) -> Subscriptions {
-        Subscriptions { is_sidecar, types: BTreeMap::new(), version: 0 }
+    pub fn new(is_sidecar: bool, asked_at: Instant) -> Subscriptions {
+        Subscriptions { is_sidecar, types: BTreeMap::new(), version: 0, asked_at: Some(asked_at) }
     }
 
     /// Takes in a request. One for an unknown type gets no response.
@@ -72,6 +77,7 @@ impl Subscriptions {
 
         // A request with a stale nonce says nothing about the last response, but its names are the newest.
         if subscription.awaited.take_if(|version| version.to_string() == request.response_nonce).is_some() {
+            self.asked_at = None;
             if let Some(status) = &request.error_detail
                 && self.is_sidecar
                 && kind == ResourceType::Listener
@@ -131,7 +137,7 @@ impl Subscriptions {
     /// The responses to send now, in their order.
     ///
     /// A sidecar gets new clusters and their endpoints before the listeners and routes that name them, and loses old
-    /// clusters after those. A gRPC client keeps this order itself, because it asks for each cluster that a route names.
+    /// clusters after those. A gRPC client asks for each cluster that a route names, so it gets an [`announcement`].
     pub fn plan(&mut self, snapshot: &Snapshot, now: Instant) -> Vec<PlannedResponse> {
         use ResourceType::{Cluster, Endpoints, Listener, Routes};
         self.types.values_mut().for_each(|subscription| subscription.retry_withheld(now));
@@ -142,7 +148,7 @@ impl Subscriptions {
             let Some(subscription) = self.types.get_mut(&kind) else { continue };
             let values = snapshot.get(&kind);
             let is_silent = !self.is_sidecar && values.is_some_and(|values| subscription.lacks_any(values));
-            subscription.silent_since = is_silent.then(|| subscription.silent_since.unwrap_or(now));
+            subscription.silent_since = is_silent.then(|| subscription.silent_since.or(self.asked_at).unwrap_or(now));
 
             // An update waits for the client, so a slow one gets only the newest. The wait has a bound, because a
             // listener must bring new intentions even while a cluster is stuck.
@@ -157,6 +163,10 @@ impl Subscriptions {
             }
             if self.is_sidecar && kind == Cluster {
                 self.forget_endpoints_of_changed(&update);
+            }
+            if !self.is_sidecar && kind == Listener {
+                responses.extend(self.change_routes(update, now));
+                continue;
             }
             responses.push(self.respond(kind, update));
         }
@@ -190,6 +200,23 @@ impl Subscriptions {
         subscription.sent.extend(update);
         (subscription.has_responded, subscription.awaited, subscription.held_since) = (true, Some(version), None);
         PlannedResponse { kind, version, resources }
+    }
+
+    /// The next step towards an update of a gRPC client's listeners. All steps together have one bound.
+    fn change_routes(&mut self, update: ResourceSet, now: Instant) -> Option<PlannedResponse> {
+        let (kind, none) = (ResourceType::Listener, ResourceSet::new());
+        let since = *self.types.get_mut(&kind)?.held_since.get_or_insert(now);
+        let [listeners, endpoints] =
+            [kind, ResourceType::Endpoints].map(|kind| self.types.get(&kind).map_or(&none, |it| &it.sent));
+        match announcement::preparation(&update, listeners, endpoints) {
+            Preparation::Announcement(listeners) if now < since + XDS_ORDER_WAIT => {
+                let response = self.respond(kind, listeners);
+                self.types.get_mut(&kind)?.held_since = Some(since);
+                Some(response)
+            }
+            Preparation::Endpoints if now < since + XDS_ORDER_WAIT => None,
+            _ => Some(self.respond(kind, update)),
+        }
     }
 
     /// Envoy uses a changed cluster only after it has received its endpoints again.

@@ -25,6 +25,7 @@ messages! {
     FilterChain {
         3 filters: Vec<Filter> = (message, repeated),
         6 transport_socket: Option<TransportSocket> = (message, optional),
+        7 name: String = (string),
         9 transport_socket_connect_timeout: Option<Duration> = (message, optional),
     }
     /// Also an `HttpFilter`, whose fields have the same numbers.

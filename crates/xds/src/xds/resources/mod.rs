@@ -18,6 +18,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+pub(super) use self::grpc::is_empty;
 pub use self::input::{Input, Inputs, Known};
 use self::reader::InputReader;
 use super::messages::Any;
@@ -26,6 +27,8 @@ use super::messages::Any;
 pub enum Client {
     /// A gRPC library. All of them get the same resource for the same name and inputs.
     Grpc,
+    /// Java's library, which differs only for a cluster without instances.
+    GrpcJava,
     /// Envoy, as the proxy that the agent has registered under this id.
     Sidecar(String),
 }
@@ -88,7 +91,7 @@ pub enum Outcome<T> {
 pub fn build(client: &Client, kind: ResourceType, name: &str, inputs: &Inputs) -> Built<Any> {
     let mut reader = InputReader::new(inputs);
     let built = match client {
-        Client::Grpc => grpc::resource(&mut reader, kind, name),
+        Client::Grpc | Client::GrpcJava => grpc::resource(&mut reader, client, kind, name),
         Client::Sidecar(id) => sidecar::resource(&mut reader, id, kind, name),
     };
     let built = built.inspect_err(|reason| reader.warn(format!("{name} is left out: {reason}")));

@@ -23,8 +23,6 @@ const TOTAL_WEIGHT: f64 = 1e8;
 pub(super) const CONNECT_ATTEMPTS: u32 = 3;
 /// The values of `RetryOn` that are statuses of gRPC.
 const GRPC_RETRY_ON: [&str; 5] = ["cancelled", "deadline-exceeded", "internal", "resource-exhausted", "unavailable"];
-/// The variables of a header's value that can read the environment or the files of Envoy. `COALESCE` runs any other.
-const PRIVATE_VARIABLES: [&str; 4] = ["%ENVIRONMENT(", "%COALESCE(", "%FILE_CONTENT(", "%SECRET("];
 /// The values of `HeaderAppendAction`.
 const APPEND: i32 = 0;
 const OVERWRITE: i32 = 2;
@@ -114,7 +112,6 @@ impl RouteWriter<'_, '_> {
             action.retry_policy = grpc_retries(destination);
             return Ok(Route { route: Some(action), ..Route::default() });
         }
-        forbid_private_variables(destination)?;
         action.prefix_rewrite = text(&destination["PrefixRewrite"]).into();
         // 0 is no limit. Envoy's default of 15 s would end every long stream.
         action.timeout = Some(timeout.unwrap_or_default().into());
@@ -175,22 +172,10 @@ fn check_for_grpc(route: &Value, shares: &[Share<'_>]) -> Checked<()> {
 
 fn add_header_changes(cluster: &mut ClusterWeight, split: &Value) -> Checked<()> {
     validate::header_changes(split).map_err(|reason| format!("a split to {}: {reason}", cluster.name))?;
-    forbid_private_variables(split)?;
     cluster.request_headers_to_add.extend(added(&split["RequestHeaders"]));
     cluster.request_headers_to_remove.extend(removed(&split["RequestHeaders"]));
     cluster.response_headers_to_add.extend(added(&split["ResponseHeaders"]));
     cluster.response_headers_to_remove.extend(removed(&split["ResponseHeaders"]));
-    Ok(())
-}
-
-/// The owner of a service writes its routes, but they run in the sidecars of its callers, whose secrets are not theirs.
-fn forbid_private_variables(owner: &Value) -> Checked<()> {
-    let options = ["RequestHeaders", "ResponseHeaders"].into_iter().flat_map(|field| added(&owner[field]));
-    for HeaderValue { key, value } in options.filter_map(|option| option.header) {
-        if let Some(variable) = PRIVATE_VARIABLES.into_iter().find(|variable| value.contains(variable)) {
-            return Err(format!("the header {key} could reveal a secret of the caller: remove {variable}...)%"));
-        }
-    }
     Ok(())
 }
 

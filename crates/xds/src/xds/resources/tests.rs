@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 
 use super::{Built, Client, Input, Inputs, Known, Outcome, ResourceType, build, wildcard};
 use crate::xds::messages::show::Show;
-use crate::xds::messages::{Route, RouteConfiguration};
+use crate::xds::messages::{Address, Any, ClusterLoadAssignment, LbEndpoint, Route, RouteConfiguration};
 
 const TRUST_DOMAIN: &str = "td.consul";
 /// A longer part of a resource is printed on several lines.
@@ -45,6 +45,10 @@ struct Catalog {
     /// By a part of an input's description. `None` is unknown.
     failures: BTreeMap<String, Option<Known>>,
     allows_by_default: bool,
+    /// How often the CA was rotated, and how often that revoked the earlier roots.
+    rotations: usize,
+    revocations: u64,
+    is_java: bool,
     sidecar: Option<String>,
 }
 
@@ -74,9 +78,10 @@ impl Catalog {
                 let proxy = self.proxies.iter().find(|proxy| proxy.id == *id);
                 proxy.map_or(Known::NotFound, |proxy| Known::Proxy(Box::new(proxy.clone())))
             }
-            Input::Roots => Known::Roots(parsed::<Roots>(
-                json!({"TrustDomain": TRUST_DOMAIN, "Roots": [{"RootCert": "OLD ROOT\n"}, {"RootCert": "NEW ROOT"}]}),
-            )),
+            Input::Roots => Known::Roots(parsed::<Roots>(json!({
+                "TrustDomain": TRUST_DOMAIN, "Revocations": self.revocations,
+                "Roots": [{"RootCert": "OLD ROOT\n"}, {"RootCert": "NEW ".repeat(self.rotations + 1) + "ROOT"}],
+            }))),
             Input::Leaf(service) => Known::Leaf(Box::new(parsed::<Leaf>(
                 json!({"CertPEM": "CERTIFICATE", "PrivateKeyPEM": "KEY", "ServiceURI": spiffe_id(service)}),
             ))),
@@ -96,7 +101,8 @@ impl Catalog {
 
     /// Reads what a build names and builds again, as the server does.
     fn settle<T>(&self, build: impl Fn(&Client, &Inputs) -> Built<T>) -> Built<T> {
-        let (client, mut inputs) = (self.sidecar.clone().map_or(Client::Grpc, Client::Sidecar), Inputs::new());
+        let library = if self.is_java { Client::GrpcJava } else { Client::Grpc };
+        let (client, mut inputs) = (self.sidecar.clone().map_or(library, Client::Sidecar), Inputs::new());
         loop {
             let (built, before) = (build(&client, &inputs), inputs.len());
             inputs.extend(built.used.iter().filter_map(|input| Some((input.clone(), Arc::new(self.read(input)?)))));
@@ -219,13 +225,60 @@ fn scripts() {
     }
 }
 
-/// The only route of `web` to the HTTP service `db`, and the warnings.
-fn route_to_db(entry: Value) -> (Route, String) {
+fn sidecar_of_web() -> Catalog {
     let mut catalog = Catalog { sidecar: Some("web-sidecar-proxy".into()), ..Catalog::default() };
     catalog.register(
         r#"name = "web" port = 1
         connect { sidecar_service { proxy { upstreams = [{ destination_name = "db" local_bind_port = 2 }] } } }"#,
     );
+    catalog
+}
+
+#[track_caller]
+fn ready(catalog: &Catalog, kind: ResourceType, name: &str) -> Any {
+    let built = catalog.settle(|client, inputs| build(client, kind, name, inputs));
+    let Outcome::Ready(resource) = built.outcome else { panic!("{built:?}") };
+    resource
+}
+
+#[test]
+fn a_revocation_changes_all_that_carries_connections_of_the_mesh_and_a_rotation_does_not() {
+    for (kind, name) in [
+        (ResourceType::Listener, "public_listener:0.0.0.0:21000"),
+        (ResourceType::Listener, "db:127.0.0.1:2"),
+        (ResourceType::Cluster, "db:127.0.0.1:2/db"),
+    ] {
+        let [first, rotated, revoked, rotated_again, revoked_again] = [(0, 0), (1, 0), (2, 1), (3, 1), (4, 2)]
+            .map(|(rotations, revocations)| ready(&Catalog { rotations, revocations, ..sidecar_of_web() }, kind, name));
+        assert!(first == rotated && revoked == rotated_again, "{name}");
+        assert!(rotated != revoked && rotated_again != revoked_again, "{name}");
+    }
+    let revoked = Catalog { rotations: 1, revocations: 1, ..sidecar_of_web() };
+    for name in ["roots", "roots-1"] {
+        assert!(ready(&revoked, ResourceType::Secret, name).show().to_string().contains("NEW NEW ROOT"), "{name}");
+    }
+}
+
+#[test]
+fn only_java_gets_an_unreachable_endpoint_in_place_of_none() {
+    for (is_java, status, ports) in
+        [(false, "critical", vec![]), (true, "critical", vec![0]), (true, "passing", vec![80])]
+    {
+        let mut catalog = Catalog { is_java, ..Catalog::default() };
+        catalog.add_instance("cart", "127.0.0.1", 80, &[("status".into(), status.into())].into());
+        let built = ClusterLoadAssignment::decode(ready(&catalog, ResourceType::Endpoints, "cart").value).unwrap();
+        assert_eq!(super::is_empty(&built), status == "critical");
+        let expected = ports.into_iter().map(|port| LbEndpoint::at(Address::tcp("127.0.0.1".to_owned(), port), None));
+        assert_eq!(
+            Vec::from_iter(built.endpoints.into_iter().flat_map(|it| it.lb_endpoints)),
+            Vec::from_iter(expected)
+        );
+    }
+}
+
+/// The only route of `web` to the HTTP service `db`, and the warnings.
+fn route_to_db(entry: Value) -> (Route, String) {
+    let mut catalog = sidecar_of_web();
     catalog.store(entry);
     let built = catalog.settle(|client, inputs| build(client, ResourceType::Routes, "db:127.0.0.1:2", inputs));
     let Outcome::Ready(routes) = built.outcome else { panic!("{built:?}") };
@@ -251,7 +304,7 @@ fn a_header_cannot_read_the_environment_of_a_caller() {
             json!({"Kind": "service-splitter", "Name": "db", "Splits": [{"Weight": 100, "RequestHeaders": headers}]}),
         ] {
             let (route, warnings) = route_to_db(entry);
-            assert_eq!([route.route.is_none(), warnings.contains("x-a could reveal")], [is_private; 2], "{value}");
+            assert_eq!([route.route.is_none(), warnings.contains("x-a, quorate lacks")], [is_private; 2], "{value}");
         }
     }
 }

@@ -4,10 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use prost::Message;
 
 use super::ResourceType::{Cluster, Endpoints, Listener, Routes};
 use super::*;
-use crate::xds::messages::Status;
+use crate::xds::messages::{
+    self, ApiListener, DiscoveryResponse, HttpConnectionManager, Route, RouteAction, RouteConfiguration, Status,
+};
 
 struct TestStream {
     subscriptions: Subscriptions,
@@ -19,8 +22,8 @@ struct TestStream {
 
 impl TestStream {
     fn new(is_sidecar: bool, resources: &[(ResourceType, &'static str)]) -> TestStream {
-        let (subscriptions, resources) = (Subscriptions::new(is_sidecar), resources.iter().copied().collect());
-        TestStream { subscriptions, resources, nonces: BTreeMap::new(), now: Instant::default() }
+        let (now, resources) = (Instant::default(), resources.iter().copied().collect());
+        TestStream { subscriptions: Subscriptions::new(is_sidecar, now), resources, nonces: BTreeMap::new(), now }
     }
 
     /// A sidecar that has accepted a listener, its routes, and the cluster `a` with its endpoints.
@@ -149,6 +152,21 @@ fn an_unknown_resource_is_never_deleted() {
 }
 
 #[test]
+fn the_check_of_the_token_counts_as_silence() {
+    let mut stream = TestStream::new(false, &[(Listener, "l1"), (Endpoints, "a? b?")]);
+    let asked_at = stream.now;
+    // The client has sent both requests at once.
+    stream.pass(XDS_SILENCE - Duration::from_secs(1));
+    assert_eq!(stream.ack(Listener, "l"), ["Listener l1"]);
+    assert!(stream.ack(Endpoints, "a").is_empty());
+    assert_eq!(stream.subscriptions.silence_deadline(), Some(asked_at + XDS_SILENCE));
+
+    assert_eq!(stream.set(&[(Endpoints, "a1 b?")]), ["Endpoints a1"]);
+    assert!(stream.ack(Endpoints, "a b").is_empty());
+    assert_eq!(stream.subscriptions.silence_deadline(), Some(stream.now + XDS_SILENCE));
+}
+
+#[test]
 fn no_names_are_a_wildcard_only_until_the_client_names_one() {
     let mut stream = TestStream::new(false, &[(Cluster, "a1 b1"), (Endpoints, "a1")]);
     assert!(stream.ack(Endpoints, "").is_empty());
@@ -172,4 +190,61 @@ fn a_rejected_response_is_not_repeated_and_a_stale_nonce_rejects_nothing() {
     stream.nonces.insert(Endpoints, 1);
     assert!(stream.request(Endpoints, "a b", Some("late")).is_empty());
     assert!(stream.subscriptions.rejected().is_empty());
+}
+
+/// A listener of gRPC with one route to each cluster.
+fn listener_to(clusters: &[&str]) -> EncodedResource {
+    let actions = clusters.iter().map(|name| RouteAction { cluster: Some((*name).into()), ..RouteAction::default() });
+    let routes = actions.map(|action| Route { route: Some(action), ..Route::default() }).collect();
+    let route_config = Some(RouteConfiguration::of("l", routes));
+    let manager = HttpConnectionManager { route_config, ..HttpConnectionManager::default() };
+    let api_listener = Some(ApiListener { api_listener: Some(manager.to_any()) });
+    let resources = vec![messages::Listener { name: "l".into(), api_listener, ..Default::default() }.to_any()];
+    Arc::new(DiscoveryResponse { resources, ..DiscoveryResponse::default() }.encode_to_vec().into())
+}
+
+impl TestStream {
+    /// Accepts all that was sent, and asks for these endpoints. Returns what it gets while the routes lead to `clusters`.
+    fn follow_routes(&mut self, clusters: &[&str], endpoints: &[&str]) -> Vec<EncodedResource> {
+        for (kind, names) in [(Listener, &["l"][..]), (Endpoints, endpoints)] {
+            self.subscriptions.receive(DiscoveryRequest {
+                type_url: kind.type_url().into(),
+                resource_names: names.iter().map(ToString::to_string).collect(),
+                response_nonce: self.nonces.get(&kind).map(u64::to_string).unwrap_or_default(),
+                ..DiscoveryRequest::default()
+            });
+        }
+        let snapshot = self.subscriptions.snapshot(&mut |key| match key {
+            CacheKey::Resource(Listener, _) => CacheValue::Resource(listener_to(clusters)),
+            key => self.lookup(key),
+        });
+        let responses = self.subscriptions.plan(&snapshot, self.now);
+        self.nonces.extend(responses.iter().map(|response| (response.kind, response.version)));
+        responses.into_iter().flat_map(|response| response.resources).collect()
+    }
+}
+
+#[test]
+fn a_grpc_client_has_a_new_cluster_before_its_routes_lead_there() {
+    let [a, b] = ["a1", "b1"].map(|endpoints| Arc::new(Bytes::from(endpoints)));
+    let mut stream = TestStream::new(false, &[(Endpoints, "a1 b1")]);
+    assert_eq!(stream.follow_routes(&["a"], &["a"]), [a, listener_to(&["a"])]);
+    assert_eq!(stream.follow_routes(&["b"], &["a"]), [listener_to(&["a", "b"])]);
+    assert!(stream.follow_routes(&["b"], &["a"]).is_empty());
+    assert_eq!(stream.follow_routes(&["b"], &["a", "b"]), [b, listener_to(&["b"])]);
+
+    // The client may be about to drop a cluster that its routes no longer name.
+    assert_eq!(stream.follow_routes(&["a"], &["a", "b"]), [listener_to(&["b", "a"])]);
+    assert_eq!(stream.follow_routes(&["a"], &["a", "b"]), [listener_to(&["a"])]);
+    assert_eq!(stream.follow_routes(&["a", "a"], &["a"]), [listener_to(&["a", "a"])]);
+
+    // Further changes do not prolong the wait for a client that asks for nothing.
+    assert_eq!(stream.follow_routes(&["c"], &["a"]), [listener_to(&["a", "a", "c"])]);
+    let due = stream.now + XDS_ORDER_WAIT;
+    stream.now = stream.now + Duration::from_secs(1);
+    assert_eq!(stream.follow_routes(&["d"], &["a"]), [listener_to(&["a", "a", "c", "d"])]);
+    assert_eq!(stream.subscriptions.next_due(), Some(due));
+    stream.now = due;
+    assert_eq!(stream.follow_routes(&["d"], &["a"]), [listener_to(&["d"])]);
+    assert_eq!(stream.subscriptions.next_due(), None);
 }

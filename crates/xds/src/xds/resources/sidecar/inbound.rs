@@ -142,6 +142,7 @@ fn public_chain(reader: &mut InputReader<'_>, sidecar: &Sidecar<'_>) -> Checked<
         filters,
         transport_socket: Some(tls::accepting(reader, protocol, clients)?),
         transport_socket_connect_timeout: Some(timeout(config, "handshake_timeout_ms", HANDSHAKE_TIMEOUT)?.into()),
+        ..FilterChain::default()
     })
 }
 

@@ -1,5 +1,5 @@
 //! Mutual TLS of a sidecar. Listeners and clusters only name the secrets, so a new certificate changes neither of them,
-//! and Envoy keeps their connections.
+//! and Envoy keeps their connections. A revocation changes the name of the roots, so Envoy drains them.
 
 use quorate_api::api::config_entry::MESH;
 use quorate_api::api::proxy_config::TlsSettings;
@@ -28,7 +28,8 @@ pub(super) fn secret(reader: &mut InputReader<'_>, service: &str, name: &str) ->
                 [&leaf.cert_pem, &leaf.private_key_pem.0].map(|pem| Some(DataSource { inline_string: pem.clone() }));
             secret.tls_certificate = Some(TlsCertificate { certificate_chain, private_key });
         }
-        ROOTS => {
+        // What is being drained has an earlier name, and gets the same roots.
+        _ if name.starts_with(ROOTS) => {
             let pems = reader.roots()?.roots.iter().flat_map(|root| [root.root_cert.trim_end(), "\n"]);
             let trusted_ca = Some(DataSource { inline_string: pems.collect() });
             secret.validation_context = Some(CertificateValidationContext { trusted_ca, ..Default::default() });
@@ -36,6 +37,15 @@ pub(super) fn secret(reader: &mut InputReader<'_>, service: &str, name: &str) ->
         _ => return Ok(None),
     }
     Ok(Some(secret))
+}
+
+/// The name of the secret with the roots. Envoy waits for a new secret before it uses what names it, so no connection
+/// with a revoked certificate can reach a new filter chain or cluster.
+pub(super) fn roots_name(reader: &mut InputReader<'_>) -> Checked<String> {
+    Ok(match reader.roots()?.revocations {
+        0 => ROOTS.into(),
+        revocations => format!("{ROOTS}-{revocations}"),
+    })
 }
 
 /// The identity of the sidecar's own service. Without a certificate there is none, because Envoy would wait for the secret
@@ -98,7 +108,7 @@ fn common(
         tls_certificate_sds_secret_configs: vec![named(LEAF)],
         combined_validation_context: Some(CombinedValidationContext {
             default_validation_context: Some(names),
-            validation_context_sds_secret_config: Some(named(ROOTS)),
+            validation_context_sds_secret_config: Some(named(&roots_name(reader)?)),
         }),
     })
 }

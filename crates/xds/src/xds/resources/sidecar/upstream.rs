@@ -71,8 +71,7 @@ impl UpstreamPort {
 
     pub fn listener(&self, reader: &mut InputReader<'_>, sidecar: &Sidecar<'_>) -> Checked<Listener> {
         parts::forbid_raw_envoy(&self.config)?;
-        let (own, datacenter) = (tls::own_id(reader, sidecar.service)?, &self.upstream.datacenter);
-        if !datacenter.is_empty() && !datacenter.eq_ignore_ascii_case(&own.datacenter) {
+        if !self.upstream.is_in(&tls::own_id(reader, sidecar.service)?.datacenter) {
             return Err("its Datacenter is another one, and a mesh spans only one".into());
         }
         let stat_prefix = format!("upstream.{}", self.upstream.destination_name);
@@ -85,7 +84,8 @@ impl UpstreamPort {
                 Some(Rds { config_source: Some(ConfigSource::aggregated()), route_config_name: self.name.clone() });
             parts::http_filter(HttpConnectionManager { stat_prefix, rds, ..HttpConnectionManager::default() })
         };
-        let chain = FilterChain { filters: vec![filter], ..FilterChain::default() };
+        // A changed cluster leaves busy connections open. So a revocation also changes the chain, which drains them.
+        let chain = FilterChain { filters: vec![filter], name: tls::roots_name(reader)?, ..FilterChain::default() };
         let balance = setting(&self.config, "balance_outbound_connections");
         Ok(parts::listener(&self.name, self.address()?, OUTBOUND, balance, chain))
     }
