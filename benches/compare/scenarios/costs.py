@@ -1,6 +1,9 @@
-"""Work whose cost must not grow with the number of tokens, the age of a read, or changes of other services."""
+"""Work whose cost must not grow with the number of tokens, the age of a read, or other services, intentions or files."""
 
 import functools
+import json
+import os
+import subprocess
 import uuid
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -8,10 +11,14 @@ from dataclasses import replace
 from harness import catalog
 from harness.agents import Agents
 from harness.bench import Bench, Rounds
+from harness.cluster import cpu_time
 from harness.keys import KEYS, VALUE_BYTES, keys
 from harness.load import Load, Result
+from harness.report import duration
+from scenarios.rollout import await_line, kv
 
 WAITING, CHANGES_BACK, FLIP_RATE = 900, 20_000, 100
+INTENTIONS, FILES, FILE_CHANGES = 3_000, 10_000, 4
 
 Rows = list[list[str]]
 
@@ -23,7 +30,7 @@ def run(bench: Bench) -> None:
     )
     rows: Rows = []
     # Each part has new servers, so that it inherits no data.
-    for part in (token_creation, active_tokens, past_pages, check_flips):
+    for part in (token_creation, active_tokens, past_pages, check_flips, intentions, folder_commands):
         with bench.running(bench.agents(["quorate", "baseline"], 1, secure=True)) as clusters:
             rows += part(bench, clusters)
     bench.report.table(["", "figure", *(cluster.name for cluster in clusters)], rows)
@@ -125,3 +132,45 @@ def wakes(bench: Bench, cluster: Agents, flips: Callable[..., Load]) -> str:
         bench.run(cluster, "flips", flips(cluster, count=100))
         cluster.rest()
     return str(watched.result.wakes)
+
+
+def intentions(bench: Bench, clusters: Sequence[Agents]) -> Rows:
+    sources = [{"Name": f"from-{number}", "Action": "allow"} for number in range(INTENTIONS)]
+    entry = {"Kind": "service-intentions", "Name": "db", "Sources": sources}
+    for cluster in clusters:
+        cluster.call(cluster.leader(), "PUT", "/v1/config", entry)
+    path, body = "/v1/connect/intentions/exact?source=web&destination=db", {"Action": "allow", "Description": "{flip}"}
+    case = f"change one of {INTENTIONS:,} intentions of a destination"
+    return rows_of(case, bench.compare(clusters, case, lambda cluster: cluster.puts(path, [body], clients=1)))
+
+
+def folder_commands(_: Bench, clusters: Sequence[Agents]) -> Rows:
+    return [
+        [f"`kv import` of {FILES:,} keys, in all", "CPU time", *map(import_files, clusters)],
+        [f"one change among {FILES:,} files", "CPU time of `kv sync`", *map(sync_changes, clusters)],
+    ]
+
+
+def environment(cluster: Agents) -> dict[str, str]:
+    return os.environ | {"CONSUL_HTTP_TOKEN": cluster.management_token}
+
+
+def import_files(cluster: Agents) -> str:
+    rows = json.dumps([{"key": f"files/{number}", "value": "MQ=="} for number in range(FILES)])
+    command, before = kv(cluster, "import", "-"), cluster.cpu()
+    subprocess.run(command, input=rows.encode(), stdout=subprocess.DEVNULL, env=environment(cluster), check=True)
+    return duration(cluster.cpu() - before)
+
+
+def sync_changes(cluster: Agents) -> str:
+    command = kv(cluster, "sync", "files/", str(cluster.directory / "files"))
+    with subprocess.Popen(command, stdout=subprocess.PIPE, bufsize=0, env=environment(cluster)) as process:
+        try:
+            await_line(process, b"Applied")
+            before = cpu_time(process.pid)
+            for number in range(FILE_CHANGES):
+                cluster.call(cluster.leader(), "PUT", "/v1/kv/files/0", {"change": number})
+                await_line(process, b"Applied")
+            return duration((cpu_time(process.pid) - before) / FILE_CHANGES)
+        finally:
+            process.kill()
