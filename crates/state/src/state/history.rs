@@ -9,6 +9,8 @@
 //! If a transaction changes a key twice, the history has both changes. Use [`net`] to combine them. Start at
 //! [`KeyHistory::after`].
 
+mod search;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -16,16 +18,21 @@ use imbl::Vector;
 use quorate_base::probe::expensive_check;
 use serde::{Deserialize, Serialize};
 
+use self::search::BlockIndex;
 use super::digest::{RowHash, StateDigest};
 use super::footprint::rounding;
 use super::table::{self, Table, TableRow, encode};
 use super::{Key, KvRow, StoredRow};
 use crate::limits::{HISTORY_BYTES, HISTORY_OVERHEAD, HISTORY_REVISIONS, LARGE_REVISION};
 
+pub use search::{SearchStep, SearchedBlock};
+
 /// A row of a table with a history.
 pub(super) trait HistoryRow: TableRow + Clone {
     /// The number of the table in which its history is stored.
     const HISTORY: u8;
+    /// Whether the history has blocks for [`KeyHistory::search`], which otherwise reads all changes.
+    const HAS_BLOCKS: bool = false;
 
     fn value(&self) -> &[u8];
 }
@@ -90,6 +97,7 @@ pub struct KeyHistory<R = KvRow> {
     bytes: u64,
     /// The [`rounding`] of the old values.
     rounding: u64,
+    blocks: BlockIndex,
 }
 
 impl<R> Default for KeyHistory<R> {
@@ -109,6 +117,7 @@ impl<R> KeyHistory<R> {
             revisions: 0,
             bytes: 0,
             rounding: 0,
+            blocks: BlockIndex::default(),
         }
     }
 
@@ -263,6 +272,9 @@ impl<R: HistoryRow> KeyHistory<R> {
         self.rounding += change.rounding();
         self.digest.add(change.hash());
         self.changes.push_back(Arc::new(change));
+        if R::HAS_BLOCKS {
+            self.blocks.note_appended(self.changes.len());
+        }
     }
 
     /// Drops whole revisions, the oldest first, until the history is within its bounds.
@@ -295,6 +307,9 @@ impl<R: HistoryRow> KeyHistory<R> {
         let before = self.len();
         while let Some(change) = self.changes.front().filter(|change| change.revision == oldest).cloned() {
             self.changes.pop_front();
+            if R::HAS_BLOCKS {
+                self.blocks.note_dropped();
+            }
             self.digest.remove(change.hash());
             self.bytes -= change.bytes();
             self.rounding -= change.rounding();

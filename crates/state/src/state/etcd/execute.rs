@@ -59,8 +59,8 @@ pub enum EtcdOpResult {
 /// A key with its old and its new row.
 pub(super) type WrittenKey = (Key, Option<Arc<EtcdKeyRow>>, Option<Arc<EtcdKeyRow>>);
 
-/// The keys at an earlier revision, if they can be had.
-type PastRevisionLookup<'a> = &'a dyn Fn(u64) -> Option<KeySpaceSnapshot>;
+/// The keys at an earlier revision, if they can be had. For a query, only those in its range must be right.
+type PastRevisionLookup<'a> = &'a dyn Fn(u64, Option<&RangeQuery>) -> Option<KeySpaceSnapshot>;
 
 /// A transaction with its branches chosen.
 enum PlannedOp<'a> {
@@ -105,7 +105,7 @@ impl EtcdKeySpace {
         plan(&self.rows, txn, 0, &mut planned);
         self.check_plan(&planned)?;
         let (executed, written) =
-            TxnExecution::run(&mut self.rows, base, &planned, RangeReadBudget::in_log(MAX_TXN_RESULTS), &|_| None);
+            TxnExecution::run(&mut self.rows, base, &planned, RangeReadBudget::in_log(MAX_TXN_RESULTS), &|_, _| None);
         self.commit(written, step);
         Ok(executed)
     }
@@ -143,7 +143,7 @@ impl EtcdKeySpace {
     ) -> Option<Vec<EtcdOpResult>> {
         // `base` is the revision before the transaction, which took one only if it changed a key.
         let (mut planned, base) = (Vec::new(), executed.revision - u64::from(executed.has_changed));
-        let KeySpaceSnapshot(mut rows) = past(base)?;
+        let KeySpaceSnapshot(mut rows) = past(base, None)?;
         plan(&rows, txn, 0, &mut planned);
         let budget = read_budget(&rows, txn);
         TxnExecution::run(&mut rows, base, &planned, RangeReadBudget::of(budget), past).0.results
@@ -222,7 +222,7 @@ impl<'a> TxnExecution<'a> {
             EtcdOp::Range(query) => {
                 let page = match query.revision.filter(|revision| *revision != self.revision()) {
                     None => self.rows.read(query, &mut self.budget),
-                    Some(revision) => (self.past)(revision)?.0.read(query, &mut self.budget),
+                    Some(revision) => (self.past)(revision, Some(query))?.0.read(query, &mut self.budget),
                 };
                 Some(EtcdOpResult::Range { revision: self.revision(), page: page? })
             }

@@ -25,7 +25,9 @@ use uuid::Uuid;
 
 use super::digest::RowHash;
 use super::formats::Semantics;
-use super::history::{self, HistoryHeader, HistoryLimits, HistoryRow, KeyHistory, Position, StoredKeyChange};
+use super::history::{
+    self, HistoryHeader, HistoryLimits, HistoryRow, KeyHistory, Position, SearchStep, StoredKeyChange,
+};
 use super::lifecycle::RestoreContext;
 use super::table::{Table, TableRow, id};
 use super::{CommandExecution, Key, WatchSubject};
@@ -73,6 +75,7 @@ impl TableRow for EtcdKeyRow {
 
 impl HistoryRow for EtcdKeyRow {
     const HISTORY: u8 = id::ETCD_HISTORY;
+    const HAS_BLOCKS: bool = true;
 
     fn value(&self) -> &[u8] {
         &self.value
@@ -250,11 +253,7 @@ impl EtcdKeySpace {
 
     /// The keys as they were at `revision`, derived from a snapshot at the revision `base`, which can be older or
     /// newer. `None` if the history lacks either. The cost grows with the changes between the two.
-    pub fn snapshot_from(
-        &self,
-        (base, KeySpaceSnapshot(mut rows)): (u64, KeySpaceSnapshot),
-        revision: u64,
-    ) -> Option<KeySpaceSnapshot> {
+    pub fn snapshot_from(&self, (base, snapshot): (u64, KeySpaceSnapshot), revision: u64) -> Option<KeySpaceSnapshot> {
         let known = self.history.floor()..=self.revision();
         if !known.contains(&base) || !known.contains(&revision) {
             return None;
@@ -270,13 +269,40 @@ impl EtcdKeySpace {
                 differing.entry(&change.key).or_insert(&change.before);
             }
         }
-        for (key, row) in differing {
-            match row {
-                Some(row) => rows.insert(key.clone(), row.clone()),
-                None => rows.remove(key.as_bytes()),
-            };
+        Some(snapshot.with_rows(differing))
+    }
+
+    /// A snapshot in which `range` has the rows that it had at `revision`. Keys outside the range can be newer. The cost
+    /// grows with the changes of the range since.
+    ///
+    /// `None` if the history lacks the revision, if the range has more than `max_changes` since, or if finding them
+    /// visits more than `max_visits` others.
+    pub fn range_at(
+        &self,
+        range: &KeyRange,
+        revision: u64,
+        mut max_changes: usize,
+        mut max_visits: usize,
+    ) -> Option<KeySpaceSnapshot> {
+        if !(self.history.floor()..=self.revision()).contains(&revision) {
+            return None;
         }
-        Some(KeySpaceSnapshot(rows))
+        // The first change of a key has replaced the row that it had at `revision`.
+        let mut differing = BTreeMap::new();
+        for step in self.history.search(range.clone(), revision, self.revision()) {
+            match step {
+                SearchStep::Change(change) if range.contains(change.key.as_bytes()) => {
+                    max_changes = max_changes.checked_sub(1)?;
+                    differing.entry(&change.key).or_insert(&change.before);
+                    if range.end == RangeEnd::Single {
+                        break;
+                    }
+                }
+                SearchStep::Change(_) => max_visits = max_visits.checked_sub(1)?,
+                SearchStep::Block(block) => max_visits = max_visits.checked_sub(block.visits())?,
+            }
+        }
+        Some(self.snapshot().with_rows(differing))
     }
 
     fn head(&self) -> KeySpaceHeader {

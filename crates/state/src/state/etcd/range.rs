@@ -1,6 +1,7 @@
 //! Ranges of keys, and reads of them.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -165,6 +166,17 @@ impl KeySpaceSnapshot {
     /// The same on every server that has these keys, with these values, revisions and leases.
     pub fn digest(&self) -> StateDigest {
         self.0.digest()
+    }
+
+    /// Replaces the rows of some keys. `None` removes one.
+    pub(super) fn with_rows(mut self, rows: BTreeMap<&Key, &Option<Arc<EtcdKeyRow>>>) -> KeySpaceSnapshot {
+        for (key, row) in rows {
+            match row {
+                Some(row) => self.0.insert(key.clone(), row.clone()),
+                None => self.0.remove(key.as_bytes()),
+            };
+        }
+        self
     }
 }
 

@@ -1,5 +1,7 @@
 //! The key space against a model that keeps a copy of every revision, and the cases that random commands do not reach.
 
+mod shortcuts;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -34,7 +36,11 @@ fn write(state: &mut State, operation: EtcdOp) -> ExecutedEtcdChange {
 
 fn read(state: &State, query: RangeQuery) -> Result<RangePage, EtcdRefusal> {
     let etcd = state.etcd();
-    match etcd.read(&EtcdTxn::of(EtcdOp::Range(query)), usize::MAX, &|at| etcd.snapshot_at(at))?.results.unwrap().pop()
+    match etcd
+        .read(&EtcdTxn::of(EtcdOp::Range(query)), usize::MAX, &|at, _| etcd.snapshot_at(at))?
+        .results
+        .unwrap()
+        .pop()
     {
         Some(EtcdOpResult::Range { page, .. }) => Ok(page),
         other => panic!("{other:?}"),
@@ -133,7 +139,7 @@ proptest! {
             let outcome = apply(&mut state, change.clone());
             prop_assert_eq!(outcome.clone().map(|executed| executed.revision), model.apply(&change));
             if let (EtcdChange::Txn(txn), Ok(executed)) = (&change, outcome) {
-                prop_assert_eq!(EtcdKeySpace::evaluate(txn, &executed, &|at| state.etcd().snapshot_at(at)), executed.results);
+                prop_assert_eq!(EtcdKeySpace::evaluate(txn, &executed, &|at, _| state.etcd().snapshot_at(at)), executed.results);
             }
         }
         let state = reloaded(&state);
@@ -174,7 +180,7 @@ fn a_large_answer_is_not_in_the_log_and_is_built_from_the_history() {
     let executed = apply(&mut state, EtcdChange::Txn(txn.clone())).unwrap();
     assert_eq!((executed.revision, &executed.results, state.etcd().key_count()), (5, &None, 1));
     write(&mut state, put(b"a", b"later", 0));
-    let results = EtcdKeySpace::evaluate(&txn, &executed, &|at| state.etcd().snapshot_at(at)).unwrap();
+    let results = EtcdKeySpace::evaluate(&txn, &executed, &|at, _| state.etcd().snapshot_at(at)).unwrap();
     assert!(
         matches!(&results[1], EtcdOpResult::Delete { revision: 5, count: 3, old } if old[0].1.value.len() == 1 << 20)
     );
@@ -520,7 +526,7 @@ fn the_last_keys_of_a_range_cost_what_they_return() {
         let last = EtcdTxn::of(EtcdOp::Range(RangeQuery { limit: Some(2), ..all(range) }));
         let three_rows = 3 * (crate::limits::ETCD_ROW_OVERHEAD + 2);
         let page = RangePage { rows: expected.rows[..2].to_vec(), more: expected.count > 2, count: expected.count };
-        let results = etcd.read(&last, three_rows, &|_| None).unwrap().results.unwrap();
+        let results = etcd.read(&last, three_rows, &|_, _| None).unwrap().results.unwrap();
         assert_eq!(results.last(), Some(&EtcdOpResult::Range { revision: etcd.revision(), page }));
     }
 }

@@ -11,7 +11,7 @@ use crate::state::etcd::{
 const ETCD_COLLECTED_ROW: usize = 80;
 const ETCD_REPEATED_CHANGE: usize = 384;
 
-fn count(keys: &EtcdKeySpace, range: &KeyRange) -> usize {
+pub(super) fn count(keys: &EtcdKeySpace, range: &KeyRange) -> usize {
     if range.end == RangeEnd::Single {
         1
     } else {

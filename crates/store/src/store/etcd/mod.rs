@@ -33,7 +33,7 @@ pub use watch::{EtcdWatch, EtcdWatchBatch};
 
 /// An unused snapshot of a past revision is evicted after this time, because it keeps old rows in memory.
 const ETCD_SNAPSHOT_IDLE: Duration = Duration::from_secs(30);
-/// A read at most this many revisions in the past is served directly on the request's thread.
+/// A read of the past that must undo at most this many changes is served directly on the request's thread.
 const ETCD_NEAR_PAST: usize = 256;
 /// Expensive reads that run at once, one for each client. A read waits for at most `LEADER_WAIT` behind those of its own
 /// client.
@@ -158,7 +158,7 @@ impl EtcdStore {
             _ if revision == keys.revision() => Some(keys.snapshot().digest()),
             _ if revision < compacted => None,
             _ => {
-                self.in_background(caller, keys.clone(), move |_, past| past(revision).map(|rows| rows.digest()))
+                self.in_background(caller, keys.clone(), move |_, past| past(revision, None).map(|rows| rows.digest()))
                     .await?
             }
         };
@@ -187,28 +187,32 @@ impl EtcdStore {
         self.permit(caller, &view.state, |permissions| acl::etcd::permit_txn(keys, permissions, &txn))?;
         let newest = keys.revision();
         let snapshot = match query.revision.filter(|revision| *revision != newest) {
-            Some(revision) => Box::pin(self.earlier(caller, keys, &query.range, revision)).await?,
+            Some(revision) => Box::pin(self.earlier(caller, keys, &query, revision)).await?,
             None => keys.snapshot(),
         };
         Ok((RangeScan::new(snapshot, query), newest))
     }
 
-    /// A snapshot in which `range` has the rows that it had at `revision`. Keys outside the range can be newer.
+    /// A snapshot in which the range of a query has the rows that it had at `revision`. Keys outside the range can be newer.
     async fn earlier(
         &self,
         caller: &Caller,
         keys: &EtcdKeySpace,
-        range: &KeyRange,
+        query: &RangeQuery,
         revision: u64,
     ) -> Result<KeySpaceSnapshot, EtcdError> {
         keys.check_readable(revision).map_err(EtcdError::Refused)?;
         // A key that has not changed since is the same in the newest snapshot.
+        let range = &query.range;
         if range.end == RangeEnd::Single && keys.get(&range.from).is_some_and(|row| row.mod_revision <= revision) {
             return Ok(keys.snapshot());
         }
-        // Rebuild a near revision on this thread, and a distant one in the background.
-        let snapshot = match self.snapshots.get(keys, revision, ETCD_NEAR_PAST) {
-            None => self.in_background(caller, keys.clone(), move |_, past| past(revision)).await?,
+        // Undo a few changes on this thread, and many in the background.
+        let snapshot = match self.snapshots.get(keys, revision, Some(query), ETCD_NEAR_PAST) {
+            None => {
+                let query = query.clone();
+                self.in_background(caller, keys.clone(), move |_, past| past(revision, Some(&query))).await?
+            }
             near => near,
         };
         snapshot.ok_or(EtcdError::Refused(EtcdRefusal::Compacted))
@@ -227,7 +231,7 @@ impl EtcdStore {
         let keys = view.state.etcd();
         self.permit(caller, &view.state, |permissions| acl::etcd::permit_txn(keys, permissions, txn))?;
         // The cheap attempt yields no results if they are too large, or need a revision that is not near.
-        let near = |revision| self.snapshots.get(keys, revision, ETCD_NEAR_PAST);
+        let near = |revision, query: Option<&RangeQuery>| self.snapshots.get(keys, revision, query, ETCD_NEAR_PAST);
         if cost::compared_rows(keys, txn) <= ETCD_INLINE_COMPARED
             && let ExecutedEtcdChange { revision, results: Some(results), .. } =
                 keys.read(txn, limits::MAX_TXN_RESULTS, &near).map_err(EtcdError::Refused)?
@@ -240,7 +244,9 @@ impl EtcdStore {
         let read = move |keys: &EtcdKeySpace, past: &PastSnapshot<'_>| {
             let working = account.map(|account| account.charge(BudgetResource::Decoded, cost::read_bytes(keys, &txn)));
             let is_compacted = Cell::new(false);
-            let past = |revision| past(revision).or_else(|| (None, is_compacted.set(true)).0);
+            let past = |revision, query: Option<&RangeQuery>| {
+                past(revision, query).or_else(|| (None, is_compacted.set(true)).0)
+            };
             match keys.read(&txn, keys.read_budget(&txn), &past).map_err(EtcdError::Refused)?.results {
                 Some(results) => Ok((EtcdTxnResult { revision, results }, working)),
                 None if is_compacted.get() => Err(EtcdError::Refused(EtcdRefusal::Compacted)),
@@ -279,7 +285,8 @@ impl EtcdStore {
         let permit = self.long_reads.take(self.authorized.client(caller), world.sleep(limits::LEADER_WAIT)).await;
         let permit = permit.ok_or_else(|| busy::client_excess(TOO_MANY_LONG_READS))?;
         // The closure holds the permit until the read ends, also if the client has left.
-        let work = move || (read(&keys, &|revision| snapshots.get(&keys, revision, usize::MAX)), permit).0;
+        let work =
+            move || (read(&keys, &|revision, query| snapshots.get(&keys, revision, query, usize::MAX)), permit).0;
         world.blocking(work).await.map_err(|lost| Error::Retry(lost.to_string()))
     }
 
@@ -308,8 +315,8 @@ fn response_lost() -> Error {
 /// Results, with the charge for the long work that has made them. Keep it until the results have a charge of their own.
 type ChargedResult<T> = (T, Option<BudgetPermit>);
 
-/// The keys at an earlier revision, if the history reaches back to it.
-type PastSnapshot<'a> = dyn Fn(u64) -> Option<KeySpaceSnapshot> + 'a;
+/// The keys at an earlier revision, if the history reaches back to it. For a query, only its range must be right.
+type PastSnapshot<'a> = dyn Fn(u64, Option<&RangeQuery>) -> Option<KeySpaceSnapshot> + 'a;
 
 impl EtcdStore {
     /// Frees all cached earlier revisions, with the replaced rows that they keep. It can take as long as those are many.

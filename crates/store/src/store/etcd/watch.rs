@@ -1,7 +1,8 @@
 //! A watch: every change of a range, once and in order, from any revision that is not compacted (E2).
 //!
-//! Like a reader of the event stream, it is a position in a history and a wait. Nothing is queued for it. A batch
-//! of events is bounded, and a revision that exceeds the bound is read from the history in steps ([`LongRevision`]).
+//! Like a reader of the event stream, it is a position in a history and a wait. Nothing is queued for it, and it
+//! searches the history for its range. A batch of events is bounded, and a revision that exceeds the bound is read from
+//! the history in steps ([`LongRevision`]).
 
 use std::sync::Arc;
 
@@ -13,9 +14,9 @@ use super::{EtcdError, EtcdStore};
 use crate::acl::{AccessLevel, Authorizer};
 use crate::limits;
 use crate::state::State;
-use crate::state::cursor::{TableCursor, etcd_changes};
+use crate::state::cursor::TableCursor;
 use crate::state::etcd::{EtcdEvent, EtcdKeyRow, EtcdKeySpace, KeyRange};
-use crate::state::history::KeyHistory;
+use crate::state::history::{KeyHistory, SearchStep};
 use crate::store::watch::WatchRegistration;
 use crate::store::{AccessError, Caller, ConfirmWithLeader};
 
@@ -59,12 +60,10 @@ pub struct LongRevision {
 }
 
 impl LongRevision {
-    /// The events of the revision. A change outside the range yields `None`, so that the reader can pause between any
-    /// two changes.
+    /// The events of the revision. Other work yields `None`, so that the reader can pause.
     pub fn events(self) -> impl TableCursor<Option<Arc<EtcdEvent>>> {
         let LongRevision { revision, history, range, compacted } = self;
-        etcd_changes(&history, revision)
-            .map(move |event| range.contains(event.key.as_bytes()).then(|| visible(&event, compacted)))
+        history.into_revision(revision, range).map(move |event| Some(visible(&event?, compacted)))
     }
 }
 
@@ -146,7 +145,8 @@ impl EtcdWatch {
     }
 
     /// Moves the position forward, and returns the events that it has passed. It stops at the end of the revision in
-    /// which it has seen `scan` changes, or before a single revision that has more.
+    /// which it has seen `scan` changes, or before a single revision that has more. Searching blocks of the history
+    /// can stop it earlier.
     fn advance(&mut self, keys: &EtcdKeySpace, scan: usize) -> EtcdWatchChanges {
         // A compaction refuses only a new watch. A running one goes on while the history has its changes.
         let compacted = if self.has_started { 0 } else { keys.compacted() };
@@ -163,8 +163,26 @@ impl EtcdWatch {
 
         // Collect whole revisions until the batch is full.
         let (mut events, mut bytes) = (Vec::new(), 0);
+        let (mut seen, mut searched) = (0, 0);
         let mut revision_start = BatchProgress::default();
-        for (seen, event) in self.changes_to_scan(keys).enumerate() {
+        let first_revision = self.position + 1;
+        for step in self.changes_to_scan(keys) {
+            let event = match step {
+                SearchStep::Change(event) => event,
+                SearchStep::Block(block) => {
+                    // After a pause, the block's revision is searched again. So pause only if that gets further: an
+                    // earlier revision is done, or the block is sorted now.
+                    searched += block.visits();
+                    if seen + searched < scan || (block.revision == first_revision && !block.was_unsorted) {
+                        continue;
+                    }
+                    if block.revision == self.position {
+                        events.truncate(revision_start.events);
+                    }
+                    self.position = block.revision - 1;
+                    return self.pause(events);
+                }
+            };
             if event.revision > self.position {
                 // A batch can end only here, between two revisions.
                 if is_batch_full(seen, bytes, scan) {
@@ -176,6 +194,7 @@ impl EtcdWatch {
                 events.truncate(revision_start.events);
                 return self.leave_long_revision(events, keys, compacted);
             }
+            seen += 1;
             self.position = event.revision;
             if self.range.contains(event.key.as_bytes()) {
                 let rows = [&event.before, &event.after].into_iter().flatten();
@@ -189,14 +208,16 @@ impl EtcdWatch {
 
     /// The changes after the position that can be in the range. It skips the revisions between the watch's last wake-up
     /// and the last one that the watch index has seen, because none of them has changed the range. So a watch that runs
-    /// late does not scan all other writes of that time.
-    fn changes_to_scan<'a>(&self, keys: &'a EtcdKeySpace) -> impl Iterator<Item = &'a Arc<EtcdEvent>> + use<'a> {
+    /// late does not search all other writes of that time.
+    fn changes_to_scan<'a>(
+        &self,
+        keys: &'a EtcdKeySpace,
+    ) -> impl Iterator<Item = SearchStep<'a, EtcdKeyRow>> + use<'a> {
         let (woken, published) = self.wait.quiet_etcd_span();
-        let announced = keys.history().after(self.position).take_while(move |event| event.revision <= woken);
+        let announced = keys.history().search(self.range.clone(), self.position, woken);
         // The state can be ahead of the index.
-        let indexed = published.max(self.position);
-        let unannounced_after = if indexed < keys.revision() { Some(indexed) } else { None };
-        announced.chain(unannounced_after.into_iter().flat_map(move |after| keys.history().after(after)))
+        let unannounced = keys.history().search(self.range.clone(), published.max(self.position), keys.revision());
+        announced.chain(unannounced)
     }
 
     /// Asserts that a step, whatever it has skipped, returns the events that a plain scan of the history finds.
@@ -243,11 +264,104 @@ impl EtcdWatch {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
     use crate::raft::{StateView, StateViewObserver};
-    use crate::state::etcd::{EtcdChange, EtcdOp, EtcdTxn, PutOp};
+    use crate::state::etcd::{EtcdChange, EtcdOp, EtcdTxn, PutOp, TxnBlock};
     use crate::state::{Command, CommandEntry};
     use crate::store::watch::WatchIndex;
+
+    fn numbered(number: u32) -> Vec<u8> {
+        format!("{number:05}").into_bytes()
+    }
+
+    fn transact(state: &mut State, success: Vec<EtcdOp>) {
+        let txn = EtcdTxn(vec![TxnBlock { success, ..TxnBlock::default() }]);
+        let entry = CommandEntry::new(state.log_time(), Command::Etcd(EtcdChange::Txn(txn).into()));
+        state.apply(1, &entry, &mut Vec::new()).reply.unwrap();
+    }
+
+    fn put_all(state: &mut State, numbers: impl Iterator<Item = u32>) {
+        let puts = numbers.map(|number| {
+            let key = numbered(number)[..].into();
+            EtcdOp::Put(PutOp { key, value: Some("v".into()), lease: Some(0), returns_old: false })
+        });
+        Vec::from_iter(puts).chunks(100).for_each(|batch| transact(state, batch.to_vec()));
+    }
+
+    fn delete(state: &mut State, from: u32, end: u32) {
+        let range = KeyRange::new(&numbered(from), &numbered(end));
+        transact(state, vec![EtcdOp::Delete { range, returns_old: false }]);
+    }
+
+    /// The events of each step of a watch that resumes after a revision, and the most visits of one step.
+    fn catch_up(state: &State, range: KeyRange, after: u64, scan: usize) -> (Vec<Vec<Arc<EtcdEvent>>>, u64) {
+        let wait = Arc::new(Arc::<WatchIndex>::default().wait_for_range(&range).unwrap());
+        let mut watch = EtcdWatch { range, wait, position: after, start: after + 1, has_started: true };
+        let (mut steps, mut max_visits) = (Vec::new(), 0);
+        while watch.position < state.etcd().revision() {
+            assert!(steps.len() < 1_000, "the watch gets no further");
+            let before = quorate_base::visits::total();
+            let changes = watch.advance(state.etcd(), scan);
+            max_visits = max_visits.max(quorate_base::visits::total() - before);
+            steps.push(match changes {
+                EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, .. }) => events,
+                EtcdWatchChanges::Long(long) => long.events().flatten().collect(),
+                EtcdWatchChanges::Batch(EtcdWatchBatch::Compacted(_)) => panic!("the history has all changes"),
+            });
+        }
+        (steps, max_visits)
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 12, rng_seed: proptest::test_runner::RngSeed::Fixed(7), ..ProptestConfig::default() })]
+
+        #[test]
+        fn a_watch_gets_the_changes_of_its_range_in_order_and_in_whole_revisions(
+            writes in prop::collection::vec((0..1_000u32, 1..900u32, prop::sample::select(&[0u32, 1, 37][..])), 8..14),
+            watches in prop::collection::vec((0..1_000u32, prop_oneof![1..8u32, 8..400u32], 1..20u64, 1..400usize), 20),
+        ) {
+            let mut state = State::default();
+            for (first, count, stride) in writes {
+                if stride == 0 {
+                    delete(&mut state, first, first + count);
+                } else {
+                    put_all(&mut state, (0..count).map(|step| (first + step * stride) % 1_000));
+                }
+            }
+            for (from, len, after, scan) in watches {
+                let range = KeyRange::new(&numbered(from), &numbered(from + len));
+                let (mut steps, _) = catch_up(&state, range.clone(), after, scan);
+                let expected = state.etcd().history().after(after).filter(|event| range.contains(event.key.as_bytes()));
+                prop_assert!(steps.iter().flatten().eq(expected));
+                steps.retain(|events| !events.is_empty());
+                prop_assert!(steps.windows(2).all(|pair| pair[0].last().unwrap().revision < pair[1][0].revision));
+            }
+        }
+    }
+
+    #[test]
+    #[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions counts visits")]
+    fn a_watch_of_one_key_costs_little_in_a_large_deletion_and_far_back() {
+        for count in [1_000, 10_000] {
+            let mut state = State::default();
+            put_all(&mut state, (0..count).map(|number| number * 7_919 % count));
+            let before_deletion = state.etcd().revision();
+            delete(&mut state, 0, count);
+            for (after, events) in [(before_deletion, 1), (1, 2)] {
+                let watch =
+                    |number| catch_up(&state, KeyRange::new(&numbered(number), b""), after, limits::ETCD_WATCH_SCAN);
+                // The first watch sorts the blocks, in bounded steps.
+                assert!(watch(count - 1).1 <= 2_100);
+                for number in (0..count).step_by(97) {
+                    let (steps, visits) = watch(number);
+                    assert_eq!(Vec::from_iter(steps.iter().map(Vec::len)), [events]);
+                    assert!(visits <= 450, "{visits} visits among {count} keys");
+                }
+            }
+        }
+    }
 
     #[test]
     fn a_late_watch_skips_the_changes_of_other_keys_but_none_that_the_index_lacks() {
