@@ -47,7 +47,7 @@ class Load:
     # With 0, there is no limit.
     seconds: float = 0
     count: int = 0
-    # The revision of a PAGE of etcd. 0 is the current one.
+    # The old revision for a method of etcd. 0 is the current one.
     revision: int = 0
 
 

@@ -19,16 +19,21 @@ const (
 	transactionPuts = 128
 	// The size of the pages in which Kubernetes' clients list.
 	pageKeys = 500
+	// The revisions after load.Revision among which a request chooses an old one.
+	oldRevisions = 20_000
 	// Long enough that no lease expires during a later measurement.
 	renewedLeaseSeconds = 3600
 )
 
 // The requests, by their method. Each returns the size of the values in its answer.
-var etcdRequests = map[string]func(context.Context, clientv3.KV, *Load, int) (int, error){
-	"GET":  etcdGet,
-	"PUT":  etcdPut,
-	"TXN":  etcdTransaction,
-	"PAGE": etcdPage,
+var etcdRequests = map[string]func(context.Context, *clientv3.Client, *Load, int) (int, error){
+	"GET":    etcdGet,
+	"PUT":    etcdPut,
+	"TXN":    etcdTransaction,
+	"PAGE":   etcdPage,
+	"PAST":   etcdPast,
+	"LAST":   etcdLastCreated,
+	"RESUME": etcdResume,
 }
 
 func dialEtcd(addresses ...string) (*clientv3.Client, error) {
@@ -53,24 +58,17 @@ func etcdClients(load *Load) Dialer {
 	}
 }
 
-func etcdGet(ctx context.Context, etcd clientv3.KV, load *Load, n int) (int, error) {
-	answer, err := etcd.Get(ctx, load.path(n))
-	if err != nil {
-		return 0, err
-	}
-	if len(answer.Kvs) == 0 {
-		return 0, errors.New("no such key")
-	}
-	return len(answer.Kvs[0].Value), nil
+func etcdGet(ctx context.Context, etcd *clientv3.Client, load *Load, n int) (int, error) {
+	return valueBytes(etcd.Get(ctx, load.path(n)))
 }
 
-func etcdPut(ctx context.Context, etcd clientv3.KV, load *Load, n int) (int, error) {
+func etcdPut(ctx context.Context, etcd *clientv3.Client, load *Load, n int) (int, error) {
 	_, err := etcd.Put(ctx, load.path(n), string(load.body(n)))
 	return 0, err
 }
 
 // etcdTransaction puts the keys that are the path and a number of three digits.
-func etcdTransaction(ctx context.Context, etcd clientv3.KV, load *Load, n int) (int, error) {
+func etcdTransaction(ctx context.Context, etcd *clientv3.Client, load *Load, n int) (int, error) {
 	puts := make([]clientv3.Op, transactionPuts)
 	for number := range puts {
 		puts[number] = clientv3.OpPut(fmt.Sprintf("%s%03d", load.path(n), number), string(load.body(n)))
@@ -81,7 +79,7 @@ func etcdTransaction(ctx context.Context, etcd clientv3.KV, load *Load, n int) (
 
 // etcdPage reads a full page from the path on. As in Kubernetes, the range goes to the end of the folder, so the server
 // must also count the keys after the page.
-func etcdPage(ctx context.Context, etcd clientv3.KV, load *Load, n int) (size int, err error) {
+func etcdPage(ctx context.Context, etcd *clientv3.Client, load *Load, n int) (size int, err error) {
 	folder, _ := path.Split(load.path(n))
 	end := clientv3.WithRange(clientv3.GetPrefixRangeEnd(folder))
 	answer, err := etcd.Get(ctx, load.path(n), end, clientv3.WithLimit(pageKeys), clientv3.WithRev(load.Revision))
@@ -98,6 +96,39 @@ func etcdPage(ctx context.Context, etcd clientv3.KV, load *Load, n int) (size in
 		size += len(row.Value)
 	}
 	return size, nil
+}
+
+// etcdPast reads the keys with the path as their prefix, at another old revision each time.
+func etcdPast(ctx context.Context, etcd *clientv3.Client, load *Load, n int) (int, error) {
+	revision := load.Revision + int64(n)*7919%oldRevisions
+	return valueBytes(etcd.Get(ctx, load.path(n), clientv3.WithPrefix(), clientv3.WithRev(revision)))
+}
+
+// etcdLastCreated reads the newest key with the path as its prefix, as a waiter for a lock does.
+func etcdLastCreated(ctx context.Context, etcd *clientv3.Client, load *Load, n int) (int, error) {
+	return valueBytes(etcd.Get(ctx, load.path(n), clientv3.WithLastCreate()...))
+}
+
+func valueBytes(answer *clientv3.GetResponse, err error) (size int, _ error) {
+	if err != nil {
+		return 0, err
+	}
+	if len(answer.Kvs) == 0 {
+		return 0, errors.New("no such key")
+	}
+	for _, row := range answer.Kvs {
+		size += len(row.Value)
+	}
+	return size, nil
+}
+
+// etcdResume watches a key from an old revision on, until its first event.
+func etcdResume(ctx context.Context, etcd *clientv3.Client, load *Load, n int) (int, error) {
+	answer := <-etcd.Watch(ctx, load.path(n), clientv3.WithRev(load.Revision+1))
+	if len(answer.Events) == 0 {
+		return 0, errors.Join(errors.New("no event"), answer.Err())
+	}
+	return len(answer.Events[0].Kv.Value), nil
 }
 
 // etcdLeaseClients opens clients that each renew a lease of their own. Like KeepAlive of etcd's client, they keep their

@@ -21,7 +21,7 @@ SIZES = {1: "one server", 3: "three servers"}
 WATCHERS, PUT_RATE = 100, 200
 MANY_KEYS, CHANGES_BACK = 1_000_000, 20_000
 # As in load/etcd.go.
-TRANSACTION_PUTS, PAGE_KEYS = 128, 500
+TRANSACTION_PUTS, PAGE_KEYS, OLD_REVISIONS = 128, 500, 20_000
 
 
 def run(bench: Bench) -> None:
@@ -32,7 +32,10 @@ def run(bench: Bench) -> None:
         f"to the leader. They use {len(KEYS):,} keys with values of {VALUE_BYTES} bytes.\n"
         f"- A *watch event* tells one watcher about one put. {WATCHERS} watchers are spread over the servers, each "
         f"with its own connection, and each receives {PUT_RATE} events per second. The CPU time of the puts themselves "
-        "is measured separately and subtracted."
+        "is measured separately and subtracted.\n"
+        f"- The other rows use {OLD_REVISIONS:,} keys, each of which was then changed once. An *old range* reads 100 "
+        "of them, at another of those revisions each time. A *resumed watch* of one key begins before all these "
+        "changes. The *last created key* is what a waiter for a lock asks for."
     )
     head = ["servers", "CPU time for a", "quorate", "etcd", "quorate / etcd"]
     bench.report.table(head, [row for size in SIZES for row in beside_etcd(bench, size)])
@@ -71,8 +74,31 @@ def beside_etcd(bench: Bench, size: int) -> list[list[str]]:
             "put": bench.compare(clusters, f"put, {SIZES[size]}", lambda c: requests(c, "PUT", KEYS)),
             "range": bench.compare(clusters, f"range, {SIZES[size]}", lambda c: requests(c, "GET", KEYS)),
             "watch event": bench.in_turn(clusters, lambda c: events(bench, c, SIZES[size])),
+            **history(bench, clusters, SIZES[size]),
         }
     return [[str(size), case, *with_ratio(rounds["quorate"], rounds.get("etcd"))] for case, rounds in figures.items()]
+
+
+def history(bench: Bench, clusters: Sequence[Cluster], servers: str) -> dict[str, dict[str, Rounds]]:
+    """Small requests beside many keys and changes."""
+    paths = keys(OLD_REVISIONS, "old/")
+    past: dict[str, int] = {}
+    for cluster in clusters:
+        bench.fill(cluster, "keys", requests(cluster, "PUT", paths))
+        past[cluster.name] = mark(cluster)
+        bench.fill(cluster, "changes", requests(cluster, "PUT", paths))
+        cluster.rest()
+
+    def compare(case: str, method: str, used: Sequence[str]) -> dict[str, Rounds]:
+        return bench.compare(clusters, f"{case}, {servers}", lambda c: requests(c, method, used, revision=past[c.name]))
+
+    hundreds = [path[:-2] for path in paths[::100]]
+    cases = [
+        ("old range", "PAST", hundreds),
+        ("resumed watch", "RESUME", paths),
+        ("last created key", "LAST", ["old/"]),
+    ]
+    return {case: compare(case, method, used) for case, method, used in cases}
 
 
 def with_ratio(own: Rounds, other: Rounds | None) -> list[str]:
