@@ -42,6 +42,8 @@ pub trait RequestHandler: Send + Sync + 'static {
     const PLAIN_HTTP2: bool = false;
     /// Whether the `:authority` of HTTP/2 may be anything. Such a request has no host.
     const IGNORES_AUTHORITY: bool = false;
+    /// Whether the response to a ping of HTTP/2 waits for other frames. That pays only if they usually follow soon.
+    const DELAYS_PING_ACK: bool = true;
 
     /// The open requests of one connection with HTTP/2.
     fn max_streams(&self) -> u32 {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::limits::KIB;
+use crate::limits::{HTTP2_FRAME, KIB};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{BoxStream, Sleep, World};
 
@@ -40,11 +40,11 @@ impl CorkedStream {
         CorkedStream(Arc::new(Mutex::new(CorkState { stream, buffer: BytesMut::new(), ack_due: None })))
     }
 
-    /// Sends what was written. Go's gRPC pings after each message that it gets, so the response to a ping waits a
-    /// moment for other frames, like a delayed ACK of TCP.
-    pub fn poll_send(&self, world: &World, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    /// Sends what was written. Go's gRPC pings after each message that it gets, so with `delays_ack` the response to
+    /// a ping waits a moment for other frames, like a delayed ACK of TCP.
+    pub fn poll_send(&self, world: &World, delays_ack: bool, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut corked = self.lock();
-        if corked.buffer.len() == PING_ACK.len() + 8 && corked.buffer.starts_with(&PING_ACK) {
+        if delays_ack && corked.buffer.len() == PING_ACK.len() + 8 && corked.buffer.starts_with(&PING_ACK) {
             // TLS may still hold earlier frames.
             ready!(Pin::new(&mut corked.stream).poll_flush(cx))?;
             ready!(corked.ack_due.get_or_insert_with(|| world.sleep(HTTP2_DELAYED_ACK)).as_mut().poll(cx));
@@ -97,7 +97,9 @@ impl AsyncWrite for CorkedStream {
         if length > HTTP2_WRITE_BUFFER {
             return Pin::new(&mut corked.stream).poll_write_vectored(cx, parts);
         }
-        corked.buffer.reserve(length);
+        // More follows a full frame, and growing the buffer then would copy that frame again.
+        let room = if length >= HTTP2_FRAME { HTTP2_WRITE_BUFFER - corked.buffer.len() } else { length };
+        corked.buffer.reserve(room);
         parts.iter().for_each(|part| corked.buffer.extend_from_slice(part));
         Poll::Ready(Ok(length))
     }
@@ -157,13 +159,17 @@ mod tests {
             let (mut cork, ack, mut read) =
                 (CorkedStream::new(Box::new(near)), [&PING_ACK[..], &[7; 8]].concat(), [0; 100]);
             cork.write_all(&ack).await.unwrap();
-            assert!(poll_fn(|cx| cork.poll_send(&world, cx)).now_or_never().is_none());
+            assert!(poll_fn(|cx| cork.poll_send(&world, true, cx)).now_or_never().is_none());
             cork.write_all(b"frame").await.unwrap();
-            assert!(poll_fn(|cx| cork.poll_send(&world, cx)).now_or_never().is_some());
+            assert!(poll_fn(|cx| cork.poll_send(&world, true, cx)).now_or_never().is_some());
             assert_eq!(far.read(&mut read).await.unwrap(), ack.len() + 5);
 
             cork.write_all(&ack).await.unwrap();
-            poll_fn(|cx| cork.poll_send(&world, cx)).await.unwrap();
+            poll_fn(|cx| cork.poll_send(&world, true, cx)).await.unwrap();
+            assert_eq!(far.read(&mut read).await.unwrap(), ack.len());
+
+            cork.write_all(&ack).await.unwrap();
+            assert!(poll_fn(|cx| cork.poll_send(&world, false, cx)).now_or_never().is_some());
             assert_eq!(far.read(&mut read).await.unwrap(), ack.len());
         });
         run.unwrap();

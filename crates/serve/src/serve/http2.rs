@@ -108,7 +108,7 @@ pub(super) async fn serve<R: RequestHandler>(
     let connection = poll_fn(|cx| {
         let has_ended = connection.as_mut().poll(cx).is_ready();
         // Send what h2 has written, even if polling the connection has used up tokio's budget for this task.
-        let sent = unconstrained(poll_fn(|cx| cork.poll_send(&world, cx))).poll_unpin(cx);
+        let sent = unconstrained(poll_fn(|cx| cork.poll_send(&world, R::DELAYS_PING_ACK, cx))).poll_unpin(cx);
         if has_ended || matches!(sent, Poll::Ready(Err(_))) {
             Poll::Ready(FinishedTask::Connection)
         } else {

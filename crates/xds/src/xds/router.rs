@@ -33,6 +33,8 @@ impl RequestHandler for XdsRouter {
     const PLAIN_HTTP2: bool = true;
     // Envoy sends the name of its cluster. Browsers speak HTTP/2 only with TLS, where they check the host themselves.
     const IGNORES_AUTHORITY: bool = true;
+    // Nothing follows the acknowledgement of an update, so a delay would only wake the connection once more.
+    const DELAYS_PING_ACK: bool = false;
 
     fn is_silent(_: &http::Uri) -> bool {
         true
