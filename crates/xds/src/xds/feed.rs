@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 
 use super::XdsService;
 use super::access::ClientIdentity;
+use super::instances::InstanceParser;
 use super::resources::{Input, Known};
 use crate::api::catalog::ServiceEntry;
 use crate::api::config_entry::ConfigEntry;
@@ -77,10 +78,10 @@ impl Feed {
 
     /// Returns the first failure.
     async fn follow(&self, http: &Http, deliver: &impl Fn(FeedUpdate), backoff: &mut Backoff) -> Error {
-        let (world, mut seen) = (http.world(), None);
+        let (world, mut seen, mut parser) = (http.world(), None, InstanceParser::default());
         loop {
             let began = world.clock.now();
-            let (update, version) = match self.read(http, &seen).await {
+            let (update, version) = match self.read(http, &seen, &mut parser).await {
                 Ok(read) => read,
                 Err(error) => return error,
             };
@@ -94,7 +95,12 @@ impl Feed {
         }
     }
 
-    async fn read(&self, http: &Http, seen: &SeenVersion) -> Result<((Known, BudgetPermit), SeenVersion)> {
+    async fn read(
+        &self,
+        http: &Http,
+        seen: &SeenVersion,
+        parser: &mut InstanceParser,
+    ) -> Result<((Known, BudgetPermit), SeenVersion)> {
         let mut request = Request::new(Method::GET, path(&self.input).into());
         if let Some((parameter, value)) = seen {
             let wait = format!("{}s", FEED_WAIT.as_secs());
@@ -106,7 +112,7 @@ impl Feed {
             matches!(self.input, Input::ConfigEntry { .. } | Input::Proxy(_) | Input::PreparedQuery(_));
         let known = match reply.status {
             StatusCode::OK if self.hides_all(&reply).await? => Known::Denied,
-            StatusCode::OK => parse(&self.input, &reply)?,
+            StatusCode::OK => parse(&self.input, &reply, parser)?,
             StatusCode::FORBIDDEN => Known::Denied,
             StatusCode::NOT_FOUND if may_be_missing => Known::NotFound,
             _ => return Err(reply.error(http.address())),
@@ -114,7 +120,8 @@ impl Feed {
         // A new permission changes no index, and a prepared query is no blocking query.
         let can_wait = known != Known::Denied && !matches!(self.input, Input::PreparedQuery(_));
         let version = if can_wait { version(&reply) } else { None };
-        Ok(((known, self.account.charge(BudgetResource::Watches, reply.body.len())), version))
+        let bytes = reply.body.len() + parser.bytes();
+        Ok(((known, self.account.charge(BudgetResource::Watches, bytes)), version))
     }
 
     /// Whether a list of instances is empty, and the token's permissions may be the reason.
@@ -152,12 +159,12 @@ pub(super) fn describe(input: &Input) -> String {
     String::from(path(input)).replace("%2D", "-")
 }
 
-fn parse(input: &Input, reply: &Reply) -> Result<Known> {
+fn parse(input: &Input, reply: &Reply, parser: &mut InstanceParser) -> Result<Known> {
     Ok(match input {
-        Input::Instances { .. } => Known::Instances(json(reply)?),
+        Input::Instances { .. } => Known::Instances(parser.parse(&reply.body).map_err(unreadable)?),
         Input::PreparedQuery(_) => match json::<PreparedQueryResult>(reply)?.nodes.unwrap_or_default() {
             nodes if nodes.is_empty() && is_filtered(reply) => Known::Denied,
-            nodes => Known::Instances(nodes),
+            nodes => Known::Instances(nodes.into_iter().collect()),
         },
         // It is not validated again: what is stored applies, even if a new write could not have it.
         Input::ConfigEntry { kind, name } => {
@@ -178,8 +185,11 @@ fn parse(input: &Input, reply: &Reply) -> Result<Known> {
 }
 
 fn json<T: DeserializeOwned>(reply: &Reply) -> Result<T> {
-    serde_json::from_slice(&reply.body)
-        .map_err(|error| Error::Bug(format!("cannot read the agent's response: {error}")))
+    serde_json::from_slice(&reply.body).map_err(unreadable)
+}
+
+fn unreadable(error: serde_json::Error) -> Error {
+    Error::Bug(format!("cannot read the agent's response: {error}"))
 }
 
 fn header<'a>(reply: &'a Reply, name: &str) -> Option<&'a str> {

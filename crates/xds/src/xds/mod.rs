@@ -8,6 +8,7 @@
 mod access;
 mod cache;
 mod feed;
+mod instances;
 pub mod messages;
 mod report;
 mod requests;

@@ -75,9 +75,11 @@ fn build(kind: ResourceType, name: &str) -> Outcome<Bytes> {
                 Outcome::Pending => Outcome::Pending,
             };
         };
-        let is_list = matches!(input, Input::Instances { .. });
-        inputs
-            .insert(input, Arc::new(if is_list { Known::Instances(vec![instance.clone()]) } else { Known::NotFound }));
+        let known = match input {
+            Input::Instances { .. } => Known::Instances([instance.clone()].into_iter().collect()),
+            _ => Known::NotFound,
+        };
+        inputs.insert(input, Arc::new(known));
     }
 }
 

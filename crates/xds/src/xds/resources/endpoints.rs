@@ -14,6 +14,7 @@ use serde_json::Value;
 use super::reader::{Checked, InputReader, text};
 use super::target::Target;
 use super::{Input, Known};
+use crate::xds::instances::InstanceList;
 use crate::xds::messages::{Address, ClusterLoadAssignment, LbEndpoint, Locality, LocalityLbEndpoints};
 
 /// The largest sum of the weights in one priority. Java adds them as signed numbers.
@@ -79,7 +80,7 @@ fn tier(reader: &mut InputReader<'_>, target: &Target, reach: Reach<'_>) -> Chec
     Ok(Some(healthy(reader, target.name(), &instances, subset["OnlyPassing"] == true)))
 }
 
-fn select<'a>(all: &'a [ServiceEntry], subset: &Value) -> Checked<Vec<&'a ServiceEntry>> {
+fn select<'a>(all: &'a InstanceList, subset: &Value) -> Checked<Vec<&'a ServiceEntry>> {
     let selected = steps::within(CONFIG_ENTRY_STEPS, || {
         let filter = Filter::<ServiceEntry>::parse(text(&subset["Filter"])).map_err(|error| error.to_string())?;
         Ok(all.iter().filter(|instance| filter.wants(instance)).collect())

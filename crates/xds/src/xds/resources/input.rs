@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_api::api::ca::{Leaf, Roots};
-use quorate_api::api::catalog::{Service, ServiceEntry};
+use quorate_api::api::catalog::Service;
 use quorate_api::api::config_entry::ConfigEntry;
 use quorate_api::api::intention::Intention;
+
+use crate::xds::instances::InstanceList;
 
 /// The inputs that have been read. One whose read has never succeeded is missing here, and is not taken for empty.
 pub type Inputs = BTreeMap<Input, Arc<Known>>;
@@ -32,7 +34,7 @@ pub enum Input {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Known {
-    Instances(Vec<ServiceEntry>),
+    Instances(InstanceList),
     ConfigEntry(ConfigEntry),
     Proxy(Box<Service>),
     Roots(Roots),
