@@ -69,6 +69,9 @@ pub const MIN_SEGMENT_BYTES: usize = 8 * MIB;
 
 /// Bytes of a backup's file that are read at once.
 pub(crate) const BACKUP_READ: usize = 256 * KIB;
+/// A download keeps its file in memory, up to `limits.memory` divided by this number. It must know its size first, so it
+/// compresses the rest twice.
+pub(crate) const KEPT_BACKUP_DIVISOR: u64 = 64;
 /// User-facing: The recipients of one backup. The header of so many post-quantum ones fits into [`MAX_AGE_HEADER`].
 pub(crate) const MAX_RECIPIENTS: usize = 32;
 /// Largest header of an encrypted backup.

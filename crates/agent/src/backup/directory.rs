@@ -17,11 +17,12 @@ use time::format_description::well_known::Iso8601;
 use uuid::Uuid;
 
 use super::space::DiskAllowance;
+use super::steps::{BlockingStepper, first_pass};
 use super::writing::BackupEncryptor;
-use super::{AsyncBackupDecoder, AsyncBackupEncoder, FileChunkReader};
+use super::{AsyncBackupDecoder, FileChunkReader};
 use crate::api::problem::BackupFile;
 use crate::api::time::date;
-use crate::archive::{self, BackupReadPurpose};
+use crate::archive::{self, BackupReadPurpose, BackupSizer};
 use crate::config::recipients::Recipients;
 use crate::error::{Error, Result};
 use crate::limits::KIB;
@@ -225,10 +226,11 @@ impl BackupDirectory {
         // Create the file before the encoding begins. If that uses up the memory, the next process finds the file, and
         // puts off its first backup.
         let file = self.world.disk.open(path, OpenMode::Create).await.map_err(unwritten)?;
-        let (mut encoder, mut size) = (AsyncBackupEncoder::new(&self.world, backup, progress).await?, 0);
+        let sizer = BlockingStepper::new(&self.world, BackupSizer::new(backup.state, backup.origin));
+        let (mut encoder, mut size) = (BlockingStepper::new(&self.world, first_pass(sizer, progress).await?), 0);
         let mut encryption =
             self.recipients.as_ref().map(|keys| BackupEncryptor::new(&self.world, keys)).transpose()?;
-        while let Some(mut piece) = encoder.next().await? {
+        while let Some(mut piece) = encoder.step(Iterator::next).await? {
             if let Some(encryption) = &mut encryption {
                 piece = encryption.encrypt(piece.into()).await?;
             }

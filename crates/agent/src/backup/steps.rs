@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 
 use crate::archive::{self, BackupReadPurpose, BackupSizer};
+use crate::budget::NodeMemory;
 use crate::error::{Error, Result};
 use crate::import::{self, DecodedBackup};
 use crate::limits;
@@ -45,7 +46,23 @@ fn stopped() -> Error {
     Error::Retry("the work on the backup was stopped".into())
 }
 
-/// The bytes of a backup's file, made as they are requested.
+/// Takes all steps of a sizer. `progress` is called after each.
+pub(super) async fn first_pass(
+    mut sizer: BlockingStepper<BackupSizer>,
+    progress: impl Fn(),
+) -> Result<archive::BackupEncoder> {
+    while sizer.step(BackupSizer::step).await? {
+        progress();
+    }
+    let encoder = sizer.finish(BackupSizer::finish).await?;
+    if encoder.plain_size() > limits::MAX_ARCHIVE {
+        let (bytes, limit) = (encoder.plain_size(), limits::MAX_ARCHIVE);
+        tracing::error!(bytes, limit, "this backup is larger than a restore accepts: delete data");
+    }
+    Ok(encoder)
+}
+
+/// The bytes of a backup for a download, which names its size first.
 pub struct AsyncBackupEncoder {
     inner: BlockingStepper<archive::BackupEncoder>,
     /// The size of the whole file.
@@ -55,16 +72,11 @@ pub struct AsyncBackupEncoder {
 impl AsyncBackupEncoder {
     /// Makes the first pass over the state. `progress` is called after each step.
     pub async fn new(world: &World, backup: Box<BackupSource>, progress: impl Fn()) -> Result<AsyncBackupEncoder> {
-        let mut sizer = BlockingStepper::new(world, BackupSizer::with_file_size(backup.state, backup.origin, 0));
-        while sizer.step(BackupSizer::step).await? {
-            progress();
-        }
-        let encoder = sizer.finish(BackupSizer::finish).await?;
-        if encoder.plain_size() > limits::MAX_ARCHIVE {
-            let (bytes, limit) = (encoder.plain_size(), limits::MAX_ARCHIVE);
-            tracing::error!(bytes, limit, "this backup is larger than a restore accepts: delete data");
-        }
-        Ok(AsyncBackupEncoder { size: encoder.size().unwrap_or_default(), inner: BlockingStepper::new(world, encoder) })
+        let max_kept_bytes = (NodeMemory::of(world).bytes() / limits::KEPT_BACKUP_DIVISOR) as usize;
+        let sizer = BackupSizer::with_file_size(backup.state, backup.origin, max_kept_bytes);
+        let encoder = first_pass(BlockingStepper::new(world, sizer), progress).await?;
+        let size = encoder.size().ok_or_else(|| Error::Bug("a download has no size".into()))?;
+        Ok(AsyncBackupEncoder { size, inner: BlockingStepper::new(world, encoder) })
     }
 
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>> {
