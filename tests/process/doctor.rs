@@ -64,6 +64,25 @@ fn a_refused_request_is_a_note_that_names_the_token_and_the_permission() {
 }
 
 #[test]
+fn an_operator_sees_the_refused_keys_only_with_the_permission_to_read_keys() {
+    let agent = with_default_deny();
+    let root = agent.client("root");
+    let operator = r#"operator = "read" agent_prefix "" { policy = "read" }"#;
+    root.put("/v1/acl/policy", json!({"Name": "operator", "Rules": operator}));
+    root.put("/v1/acl/policy", json!({"Name": "keys", "Rules": r#"key_prefix "" { policy = "read" }"#}));
+    let with = |policies: Value| root.with(&root.create_token_with(json!({"Policies": policies})).secret);
+    let (operator, reader) =
+        (with(json!([{"Name": "operator"}])), with(json!([{"Name": "operator"}, {"Name": "keys"}])));
+    assert_eq!(agent.get("/v1/kv/private/a").status, 403);
+
+    for command in ["doctor", "doctor -local", "doctor -format=json"] {
+        let report = operator.must_run(command);
+        assert!(report.contains("key:read on (hidden") && !report.contains("private"), "{report}");
+        assert!(reader.must_run(command).contains("private/a"));
+    }
+}
+
+#[test]
 fn commands_warn_when_permissions_hide_results() {
     let agent = with_default_deny();
     let put = |path: &str, body: Value| agent.put(&format!("/v1/acl/{path}?token=root"), body.to_string()).json();

@@ -1,5 +1,7 @@
 //! `/v1/agent/problems` and `/v1/operator/problems`: what is wrong with this node, or with all members.
 
+mod names;
+
 use http::{HeaderMap, Method};
 
 use crate::api::json;
@@ -48,19 +50,26 @@ async fn of_node(call: HttpCall) -> HandlerResult {
     let mut diagnosis = local_diagnosis(&call.context.world, name);
     let source = call.context.node.details.as_deref().filter(|_| call.query.has("details"));
     diagnosis.details.extend(source.map(|source| local_details(source, name)));
-    respond(&call, &diagnosis)
+    respond(&call, diagnosis).await
 }
 
 /// `GET /v1/operator/problems`
 async fn of_members(call: HttpCall) -> HandlerResult {
     let only_servers = call.query.has("servers");
     match &call.context.node.gossip {
-        Some(gossip) if call.query.has("details") => respond(&call, &gossip.diagnose_in_detail(only_servers).await),
-        Some(gossip) => respond(&call, &gossip.diagnose(only_servers).await),
+        Some(gossip) if call.query.has("details") => {
+            respond(&call, gossip.diagnose_in_detail(only_servers).await).await
+        }
+        Some(gossip) => respond(&call, gossip.diagnose(only_servers).await).await,
         None => of_node(call).await,
     }
 }
 
-fn respond(call: &HttpCall, diagnosis: &Diagnosis) -> HandlerResult {
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(diagnosis, call.style())))
+/// Every problem passes here on its way to a client.
+async fn respond(call: &HttpCall, mut diagnosis: Diagnosis) -> HandlerResult {
+    let reader = Box::pin(call.demand(&|_| Ok(()))).await?;
+    if !reader.is_open() {
+        diagnosis.problems.iter_mut().for_each(|problem| names::hide_unreadable(problem, reader.permissions()));
+    }
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&diagnosis, call.style())))
 }
