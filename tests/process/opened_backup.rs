@@ -143,6 +143,10 @@ fn only_the_printed_token_is_accepted() {
     assert_eq!(root.with("").value("key"), "value");
 
     let opened = OpenedBackup::of(&root.backup());
+    for path in ["/v1/agent/members", "/v1/operator/autopilot/state"] {
+        let text = opened.client.get(path).to_string();
+        assert!(text.contains(env!("CARGO_PKG_VERSION")) && !text.contains("unknown"), "{text}");
+    }
     let range = json!({"key": STANDARD.encode("key")});
     for token in ["", "anonymous", "root", &user_token] {
         assert_eq!(opened.client.with(token).value("key"), "status 403", "{token}");

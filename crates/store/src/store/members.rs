@@ -39,6 +39,10 @@ impl Store {
 
     /// The version of a server, or `unknown`.
     pub fn version(&self, server: &RaftServerInfo) -> String {
+        // The catalog can lack this server, as that of an opened backup does.
+        if server.id == self.identity().id {
+            return self.identity().version.into();
+        }
         versions::version(server, self.inner.raft.view().state.catalog()).unwrap_or("unknown").into()
     }
 
