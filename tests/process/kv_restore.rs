@@ -168,12 +168,75 @@ fn an_erased_value_stays_away_and_an_expiring_one_needs_its_name() {
     setup.delete("app/expiring");
     wait_until("the expiry", || root.value("app/expired") == "status 404");
 
-    let done: Value =
-        serde_json::from_str(&root.must_run(&format!("kv restore -format=json -prune {backup} app/"))).unwrap();
+    refuses(root, &format!("kv restore {backup} app/"), "value of app/password");
+    let done = root.must_run(&format!("kv restore -format=json -partial -prune {backup} app/"));
+    let done: Value = serde_json::from_str(&done).unwrap();
     assert_eq!(done["Changes"].as_array().unwrap().len(), 1, "{done}");
     assert_eq!(root.get("/v1/kv/app/?keys"), json!(["app/lost", "app/password"]));
     assert_eq!(root.value("app/password"), "new");
-    refuses(root, &format!("kv restore -only=password {backup} app/"), "`kv erase` has removed");
+    refuses(root, &format!("kv restore -only=password {backup} app/"), "-undo-erasures");
     root.run(&format!("kv restore -only=expired {backup} app/")).unwrap();
     assert_eq!(root.value("app/expired"), "expired");
+}
+
+#[test]
+fn an_erasure_counts_without_versions_and_in_a_whole_restore() {
+    let setup = Setup::new();
+    let root = &setup.root;
+    root.put("/v1/kv/first", "");
+    let early = root.backup();
+    for key in ["app/db/password", "plain/lost", "app/same"] {
+        root.put(&format!("/v1/kv/{key}"), "hunter2");
+    }
+    let backup = setup.save();
+    root.put("/v1/kv/app/db/password", "new");
+    // This erasure drops the history, so the next one finds nothing. Only the backup still has the leak.
+    root.put("/v1/kv/other", "leak");
+    setup.delete("other");
+    root.must_run("kv erase other leak");
+    assert!(root.must_run("kv erase -recurse app/d hunter2").contains("Nothing to erase"));
+    setup.delete("plain/lost");
+
+    for folder in ["app/", "app/db/"] {
+        refuses(root, &format!("kv restore {backup} {folder}"), "value of app/db/password");
+    }
+    root.must_run(&format!("kv restore {backup} plain/"));
+    assert_eq!(root.value("plain/lost"), "hunter2");
+    refuses(root, &format!("snapshot restore {backup}"), "-undo-erasures");
+    assert!(root.must_run(&format!("snapshot restore -dry-run {backup}")).contains("-undo-erasures"));
+
+    // A backup from after the erasure needs no flag, and neither does one without such a key. No restore forgets it.
+    let later = setup.path("later");
+    fs::write(&later, root.backup()).unwrap();
+    root.must("PUT", "/v1/snapshot", &early);
+    refuses(root, &format!("kv restore {backup} app/"), "value of app/db/password");
+    root.must_run(&format!("kv restore {later} app/"));
+    root.must_run(&format!("snapshot restore {later}"));
+
+    root.must_run(&format!("kv restore -undo-erasures {backup} app/"));
+    assert_eq!(root.value("app/db/password"), "hunter2");
+    root.must_run(&format!("snapshot restore -undo-erasures {backup}"));
+}
+
+#[test]
+fn a_key_loses_the_expiry_that_it_has_got_since_the_backup() {
+    let setup = Setup::new();
+    let root = &setup.root;
+    root.put("/v1/folder/rule/reviewed/", json!({"Versions": 5}));
+    for key in ["app/key", "app/meant?expire=1h", "reviewed/key"] {
+        root.put(&format!("/v1/kv/{key}"), "same");
+    }
+    let backup = setup.save();
+    for key in ["app/key", "reviewed/key"] {
+        root.put(&format!("/v1/kv/{key}?expire=1h"), "same");
+    }
+    let expiring = || root.get("/v1/folder/removals/")["Expiring"].clone();
+
+    let diff = root.must_run(&format!("kv restore -dry-run {backup} app/"));
+    assert!(diff.contains("changed app/key\n  expires: yes -> no\n0 added, 1 changed"), "{diff}");
+    assert_eq!(expiring(), json!(["app/key", "app/meant", "reviewed/key"]));
+    root.must_run(&format!("kv restore {backup} app/"));
+    root.must_run(&format!("kv restore -draft=back {backup} reviewed/"));
+    root.must("PUT", "/v1/folder/draft/reviewed/?name=back", "");
+    assert_eq!(expiring(), json!(["app/meant"]));
 }

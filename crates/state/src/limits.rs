@@ -190,7 +190,7 @@ pub(crate) const MAX_FILE_RULES: usize = 64;
 /// User-facing: Recorded changes of one folder rule, and of all rules. The oldest change is dropped first.
 pub(crate) const CHANGES_PER_RULE: usize = 100;
 pub(crate) const MAX_RULE_CHANGES: usize = 100_000;
-/// Erased keys that are remembered for replicas in other datacenters. The oldest record is dropped first.
+/// Erased keys that are remembered for restores, and for replicas in other datacenters. The oldest record is dropped first.
 pub(crate) const MAX_ERASURES: usize = 50_000;
 /// User-facing: Most versions per key that a folder rule can retain.
 pub(crate) const MAX_VERSIONS: u32 = 10_000;

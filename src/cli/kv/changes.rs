@@ -52,6 +52,8 @@ struct KeyDiff<'a> {
     key: String,
     old: Option<&'a FolderValue>,
     new: Option<&'a FolderValue>,
+    /// Whether the key has an expiry, which writing it removes.
+    ends_expiry: bool,
 }
 
 impl KeyDiff<'_> {
@@ -70,6 +72,8 @@ pub struct KeyDiffJson<'a> {
     before: Option<DiffSideJson<'a>>,
     /// `None` for a deleted key.
     after: Option<DiffSideJson<'a>>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    ends_expiry: bool,
 }
 
 #[derive(Serialize)]
@@ -91,11 +95,26 @@ pub struct FolderDiff<'a>(Vec<KeyDiff<'a>>);
 
 impl<'a> FolderDiff<'a> {
     pub fn between(prefix: &str, old: &'a FolderValues, new: &'a FolderValues) -> FolderDiff<'a> {
-        let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+        FolderDiff::with_expiries(prefix, old, new, &BTreeSet::new())
+    }
+
+    /// `expiring` has the full names of the old keys that will expire. They differ even from a new key with their value.
+    pub fn with_expiries(
+        prefix: &str,
+        old: &'a FolderValues,
+        new: &'a FolderValues,
+        expiring: &BTreeSet<String>,
+    ) -> FolderDiff<'a> {
         let stored = |value: Option<&'a FolderValue>| value.map(|value| (&value.bytes, value.flags));
-        let all = names.into_iter().map(|name| (name, old.get(name), new.get(name)));
-        let differing = all.filter(|(_, old, new)| stored(*old) != stored(*new));
-        FolderDiff(differing.map(|(name, old, new)| KeyDiff { key: format!("{prefix}{name}"), old, new }).collect())
+        let mut differences = Vec::new();
+        for name in BTreeSet::from_iter(old.keys().chain(new.keys())) {
+            let (key, old, new) = (format!("{prefix}{name}"), old.get(name), new.get(name));
+            let ends_expiry = new.is_some() && expiring.contains(&key);
+            if ends_expiry || stored(old) != stored(new) {
+                differences.push(KeyDiff { key, old, new, ends_expiry });
+            }
+        }
+        FolderDiff(differences)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -132,7 +151,7 @@ impl<'a> FolderDiff<'a> {
             let is_shown = !detail.brief && (detail.show_secrets || !secret);
             let before = difference.old.map(|value| DiffSideJson::new(value, is_shown));
             let after = difference.new.map(|value| DiffSideJson::new(value, is_shown));
-            KeyDiffJson { key: &difference.key, secret, before, after }
+            KeyDiffJson { key: &difference.key, secret, before, after, ends_expiry: difference.ends_expiry }
         }))
     }
 
@@ -141,7 +160,7 @@ impl<'a> FolderDiff<'a> {
         let mut out = io::BufWriter::new(out);
         let (mut added, mut changed, mut deleted) = (0, 0, 0);
         for difference in &self.0 {
-            let KeyDiff { key, old, new } = difference;
+            let KeyDiff { key, old, new, ends_expiry } = difference;
             let (verb, count) = match (old, new) {
                 (None, _) => ("added", &mut added),
                 (_, None) => ("deleted", &mut deleted),
@@ -157,6 +176,9 @@ impl<'a> FolderDiff<'a> {
                 let named =
                     |flags: u64| if flags == EXECUTABLE_FLAGS { "executable".into() } else { flags.to_string() };
                 writeln!(out, "  flags: {} -> {}", named(flags(old)), named(flags(new)))?;
+            }
+            if *ends_expiry {
+                writeln!(out, "  expires: yes -> no")?;
             }
             if difference.is_secret(secrets) && !detail.show_secrets {
                 writeln!(out, "  (secret; -show-secrets prints it)")?;

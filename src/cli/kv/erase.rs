@@ -13,7 +13,8 @@ use crate::cli::http_flags::HttpFlags;
 /// Erases a leaked value from all versions, drafts and the history
 ///
 /// Every old value that contains the leaked string is erased, and every draft that contains the string is discarded.
-/// Write a new value first, because the current value is never erased. Existing backups still contain the leaked value.
+/// Write a new value first, because the current value is never erased. Existing backups still contain the leaked value,
+/// so their restore needs -undo-erasures.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv erase app/db.yaml -             reads the text from standard input\n  \

@@ -45,14 +45,9 @@ impl RemovedValues {
         self.of(key).iter().rfind(|version| version.revision > revision).is_some_and(|version| version.is_expiry)
     }
 
-    /// Whether the value that the key got at a revision was erased. If that version is gone or unknown, any later erased
-    /// one can have had the same value.
-    pub fn is_erased(&self, key: &str, written: Option<u64>) -> bool {
-        let versions = self.of(key);
-        match versions.iter().find(|version| Some(version.revision) == written) {
-            Some(version) => version.is_erased,
-            None => versions.iter().any(|version| version.is_erased && Some(version.revision) > written),
-        }
+    /// Whether the cluster still has the value that the key got at a revision.
+    pub fn keeps_version(&self, key: &str, revision: u64) -> bool {
+        self.of(key).iter().any(|version| version.revision == revision && !version.is_erased)
     }
 
     fn of(&self, key: &str) -> &[LoggedVersion] {

@@ -7,18 +7,19 @@ use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use quorate_network::rpc::is_fork_of;
 use quorate_state::import::DecodedBackup;
+use quorate_state::state::folder::ErasureRecords;
 use quorate_state::state::{Key, State};
 
 use super::all_keys::{AllKeysFlag, check_whole};
 use super::changes::{FolderDiff, FolderValue, FolderValues, values};
-use super::locks::{FolderWithLocks, SkippedLockKeys, is_lock};
+use super::locks::{SkippedLockKeys, is_lock};
 use super::push::{SubmitFlags, check_collisions};
 use super::removals::RemovedValues;
 use super::{folder, printable};
+use crate::api::folder::Removals;
 use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::snapshot::BackupFileArgs;
-use crate::client::folder::Selection;
 use crate::client::http::Http;
 
 /// Restores the keys under a prefix from a backup, as one revision
@@ -27,8 +28,8 @@ use crate::client::http::Http;
 /// rules, and writes nothing if somebody changes the folder concurrently. Sessions, locks and all other data stay as
 /// they are, and so do the keys that were created after the backup. The file can also be a Consul snapshot.
 ///
-/// Each key of a lock or a semaphore is skipped, and the command names it. So is a key whose value `kv erase` has
-/// removed from its versions. A key that was meant to expire is skipped unless -only names it.
+/// Each key of a lock or a semaphore is skipped, and the command names it. A key that was meant to expire is
+/// skipped unless -only names it. The command refuses to write a value that `kv erase` may have removed since the backup.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv restore -dry-run backup.snap app/\n  \
@@ -45,6 +46,9 @@ pub struct KvRestoreArgs {
     /// Accept a backup of another cluster, or a Consul snapshot
     #[arg(long)]
     other_cluster: bool,
+    /// Also write the values that `kv erase` may have removed since the backup
+    #[arg(long)]
+    undo_erasures: bool,
     #[command(flatten)]
     all_keys: AllKeysFlag,
     #[command(flatten)]
@@ -58,7 +62,8 @@ pub struct KvRestoreArgs {
 }
 
 pub async fn run(cx: &mut CliContext, restore: KvRestoreArgs) -> anyhow::Result<ExitCode> {
-    let KvRestoreArgs { prune, only, other_cluster, all_keys, mut submit, source, prefix, http } = restore;
+    let KvRestoreArgs { prune, only, other_cluster, undo_erasures, all_keys, mut submit, source, prefix, http } =
+        restore;
     let (client, prefix) = (http.client(cx).await?, folder(&prefix));
     if only.is_empty() {
         all_keys.check(&prefix)?;
@@ -94,16 +99,44 @@ pub async fn run(cx: &mut CliContext, restore: KvRestoreArgs) -> anyhow::Result<
     let mut skipped = SkippedLockKeys::default();
     skipped.add(cx, locks.iter().filter(|name| is_named(name)).map(|name| format!("{prefix}{name}")))?;
 
-    // So do the keys whose values are gone on purpose.
+    // So do the keys that were meant to expire.
     let removed = RemovedValues::read(&client, &prefix, 0, &http).await?;
-    let differing = FolderDiff::between(&prefix, &old, &new).request().set;
-    for key in differing.into_iter().map(|set| set.key) {
-        let Some(removal) = Removal::of(state, &key, is_own.then_some(revision), &removed) else { continue };
-        if removal.skips(cx, &printable(&key), !only.is_empty())? {
-            let name = key.strip_prefix(&prefix).unwrap_or(&key);
-            old.remove(name);
-            new.remove(name);
+    let (expiring, erasures) = read_removals(&client, &prefix, &http).await?;
+    let mut left_out = BTreeSet::new();
+    for set in FolderDiff::with_expiries(&prefix, &old, &new, &expiring).request().set {
+        let has_expired = is_own && removed.has_expired_after(&set.key, revision);
+        if !has_expired && !state.has_expiry(&Key::from(&*set.key)) {
+            continue;
         }
+        let key = printable(&set.key);
+        if only.is_empty() {
+            writeln!(cx.err, "Skipped {key}, because it was meant to expire. To keep it for good, use -only.")?;
+            left_out.insert(set.key);
+        } else {
+            cx.warn(&format!("{key} was meant to expire, and comes back without an expiry"));
+        }
+    }
+
+    // An erasure since the backup may have been about any value under it that the cluster no longer has.
+    if !undo_erasures {
+        let erased = erasures.since(state);
+        let mut suspects = FolderDiff::between(&prefix, &old, &new).request().set;
+        suspects.retain(|set| erased.covers(set.key.as_bytes()) && !left_out.contains(&set.key));
+        suspects.retain(|set| !(is_own && is_still_stored(state, &set.key, &removed)));
+        for set in suspects {
+            let key = printable(&set.key);
+            ensure!(
+                submit.partial,
+                "nothing was done, because `kv erase` may have removed the backup's value of {key}. Pass -partial to \
+                 skip such keys. If you have checked that they have no leak, as with `snapshot open`, pass -undo-erasures"
+            );
+            writeln!(cx.err, "Skipped {key}, because its value may have been erased.")?;
+            left_out.insert(set.key);
+        }
+    }
+    for name in left_out.iter().filter_map(|key| key.strip_prefix(&prefix)) {
+        old.remove(name);
+        new.remove(name);
     }
 
     let mut staying = Vec::from_iter(now.locks(&prefix));
@@ -113,13 +146,10 @@ pub async fn run(cx: &mut CliContext, restore: KvRestoreArgs) -> anyhow::Result<
     let cure = if only.is_empty() { "use -prune" } else { "name it with -only, too" };
     check_collisions(&prefix, staying.into_iter(), &old, &new, cure)?;
     old.retain(|name, _| is_named(name));
-    let mut changes = FolderDiff::between(&prefix, &old, &new);
+    let mut changes = FolderDiff::with_expiries(&prefix, &old, &new, &expiring);
     let kept = if prune { 0 } else { changes.drop_deletions() };
     if kept > 0 {
         writeln!(cx.err, "Keys that the backup lacks stay: {kept}. -prune deletes them.")?;
-    }
-    if is_own && !changes.is_empty() {
-        warn_of_unknown_past(cx, &client, &prefix, revision, &http).await;
     }
     let file = source.file.file_name().unwrap_or_default().display();
     submit.message.get_or_insert_with(|| format!("Restore from the backup {file} of revision {revision}"));
@@ -178,48 +208,22 @@ async fn check_origin(
     Ok(false)
 }
 
-/// Why a key must not simply get the value of the backup.
-enum Removal {
-    Erased,
-    /// The key had an expiry in the backup, or has expired since.
-    Expiry,
+/// The full names of the folder's keys that will expire, and the erasures that count for its keys.
+async fn read_removals(
+    client: &Http,
+    prefix: &str,
+    http: &HttpFlags,
+) -> anyhow::Result<(BTreeSet<String>, ErasureRecords)> {
+    let response = client.folder_removals(prefix, &http.read_options()).await;
+    let Removals { expiring, erasures, erasure_floor, .. } =
+        response.context("nothing was done, because the cluster does not say what was erased. Is it upgraded?")?.data;
+    let erasures = erasures.iter().map(|erasure| (Key::from(&*erasure.prefix), erasure.revision)).collect();
+    Ok((BTreeSet::from_iter(expiring), ErasureRecords { erasures, floor: erasure_floor }))
 }
 
-impl Removal {
-    /// `revision` is that of the backup, if it is this cluster's.
-    fn of(backup: &State, key: &str, revision: Option<u64>, removed: &RemovedValues) -> Option<Removal> {
-        let written = backup.versions().of(key.as_bytes()).last().map(|version| version.revision);
-        if removed.is_erased(key, revision.and(written)) {
-            return Some(Removal::Erased);
-        }
-        let has_expired = revision.is_some_and(|revision| removed.has_expired_after(key, revision));
-        (has_expired || backup.has_expiry(&Key::from(key))).then_some(Removal::Expiry)
-    }
-
-    /// Tells the user what happens to the key, and returns whether it is skipped. `is_named` says that -only names it.
-    fn skips(self, cx: &mut CliContext, key: &str, is_named: bool) -> anyhow::Result<bool> {
-        match (self, is_named) {
-            (Removal::Erased, true) => bail!(
-                "`kv erase` has removed the backup's value of {key}, so nothing was done. If you need a part of that \
-                 value, read it with `snapshot open`"
-            ),
-            (Removal::Erased, false) => writeln!(cx.err, "Skipped {key}, because its value was erased.")?,
-            (Removal::Expiry, true) => cx.warn(&format!("{key} was meant to expire, and comes back without an expiry")),
-            (Removal::Expiry, false) => {
-                writeln!(cx.err, "Skipped {key}, because it was meant to expire. To keep it for good, use -only.")?;
-            }
-        }
-        Ok(!is_named)
-    }
-}
-
-/// An erasure leaves a trace only in versions. A folder that can still be read at the backup's revision has had none.
-async fn warn_of_unknown_past(cx: &mut CliContext, client: &Http, prefix: &str, revision: u64, http: &HttpFlags) {
-    let past = Selection { at: Some(revision), ..Selection::default() };
-    if FolderWithLocks::read(client, prefix, &past, &http.read_options()).await.is_err() {
-        cx.warn(
-            "the cluster no longer has all values of the backup's revision, so it may not know of each `kv erase` since \
-             then. Check that no leaked value comes back",
-        );
-    }
+/// Whether the versions of a key still have the value of the cluster's own backup. Then no erasure was about it.
+fn is_still_stored(backup: &State, key: &str, removed: &RemovedValues) -> bool {
+    let saved = backup.published(&Key::from(key));
+    let newest = backup.versions().of(key.as_bytes()).last();
+    newest.is_some_and(|version| version.value() == saved.as_ref() && removed.keeps_version(key, version.revision))
 }

@@ -44,6 +44,9 @@ pub struct SnapshotRestoreArgs {
     /// Also bring back the deleted tokens, and all permissions and passwords, of this cluster's own backup
     #[arg(long)]
     undo_revocations: bool,
+    /// Accept a backup that can have a leaked value which `kv erase` has removed since
+    #[arg(long)]
+    undo_erasures: bool,
     /// Keep the token that runs this command, also where the backup's tokens replace all others
     #[arg(long)]
     keep_token: bool,
@@ -76,6 +79,7 @@ pub async fn run(cx: &mut CliContext, restore: SnapshotRestoreArgs) -> anyhow::R
     let flags = [
         ("overwrite", restore.overwrite),
         ("undo-revocations", restore.undo_revocations),
+        ("undo-erasures", restore.undo_erasures),
         ("keep-token", restore.keep_token),
     ];
     let flags = Vec::from_iter(flags.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)));

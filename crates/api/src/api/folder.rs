@@ -348,6 +348,29 @@ pub struct Erased {
     pub discarded: Vec<String>,
 }
 
+/// The answer of `GET /v1/folder/removals/:prefix`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct Removals {
+    /// The keys that have an expiry.
+    pub expiring: Vec<String>,
+    /// The erasures that count for keys of the folder.
+    pub erasures: Vec<Erasure>,
+    /// The revision of the oldest erasure that the cluster remembers, if it may have forgotten earlier ones.
+    pub erasure_floor: Option<u64>,
+}
+
+/// The last erasure of a key or a prefix.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct Erasure {
+    /// The erasure counts for all keys that begin with it.
+    pub prefix: String,
+    pub revision: u64,
+}
+
 /// The body of `PUT /v1/folder/report/:prefix`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]

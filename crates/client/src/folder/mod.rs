@@ -19,7 +19,7 @@ use super::http::{Http, Reply, Request};
 use super::kv::{Answer, ReadOptions, key_after};
 use super::path::Path;
 use crate::api::folder::{
-    Content, Draft, Erased, ExtendedContent, Host, LogEntry, Push, Report, Rule, Status, Written,
+    Content, Draft, Erased, ExtendedContent, Host, LogEntry, Push, Removals, Report, Rule, Status, Written,
 };
 use crate::error::{Error, Result};
 use crate::limits;
@@ -167,6 +167,14 @@ impl Http {
         let path = if leaked.is_empty() { path.with("all", None) } else { path };
         let reply = self.change_folder(Method::PUT, path, leaked).await?;
         self.outcome(&reply)
+    }
+
+    /// Lists the keys of a folder that will expire, and the erasures that count for its keys.
+    ///
+    /// # Errors
+    /// As [`Http::folder_rules`].
+    pub async fn folder_removals(&self, prefix: &str, options: &ReadOptions) -> Result<Answer<Removals>> {
+        self.read(path("removals", prefix), options).await
     }
 
     /// Says which revision a host has. Repeat it every minute, or the cluster forgets the host.

@@ -16,8 +16,8 @@ pub(super) struct TableLifecycle<R> {
     /// cluster from a backup, and to a [recovery](docs/operate/recovery.md), which restores the cluster's own data.
     /// "Replaced or kept" means that the backup's data replaces the current data, with
     /// [some exceptions](#when-a-restore-keeps-the-current-data). "Merged" means that the cluster combines its data
-    /// with the backup's. It keeps the longer lock-delay, the higher revision, the stricter access control, and its own
-    /// quota.
+    /// with the backup's. It keeps the longer lock-delay, the higher revision, the stricter access control, the
+    /// erasures of both, and its own quota.
     pub restore: OnRestore<R>,
     /// Who writes the data again if you rebuild the cluster without a backup. "Servers" does not mean that everything
     /// returns. The servers create a new root certificate and whatever their configuration specifies. In a secondary

@@ -15,6 +15,7 @@
 //! they come.
 
 mod access;
+mod erasures;
 mod plan;
 mod staged;
 

@@ -53,6 +53,8 @@ pub struct RestoreCaller {
     pub overwrite: bool,
     /// Whether the cluster's own backup brings back its tokens and permissions too.
     pub undo_revocations: bool,
+    /// Whether the backup may bring back values that were erased after it.
+    pub undo_erasures: bool,
 }
 
 /// Whether a cluster continues the history of a backup, so that it knows what was revoked since.
@@ -138,7 +140,9 @@ impl Store {
     async fn run_restore(self, archive: BackupArchive, restorer: RestoreCaller) -> Result<(u64, RestoreReport)> {
         let BackupArchive { meta, chunks, state } = archive;
         let position = BackupPosition { cluster: meta.quorate.cluster, revision: meta.quorate.revision };
-        if self.awaits_newer_backup(position).await? {
+        let current = Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?;
+        // A cluster of `-init-from` that has restored nothing yet refuses an older backup, and that of another cluster.
+        if ForkView::of(&current.state).would_forget_secrets(position) {
             return Err(Error::Request(
                 "nothing was restored: this backup may lack revocations or rotations that the backup of -init-from has. \
                  Restore that backup first, and then this one"
@@ -162,6 +166,11 @@ impl Store {
         self.inner.raft.require_version(version).await?;
         let cluster = meta.quorate.cluster;
         let preserved = self.decide_preserved(restorer, caller, position).await?;
+        if !restorer.undo_erasures {
+            self.check_erasures(&current.state, &chunks).await?;
+        }
+        // An old state must not stay in memory while the backup is staged.
+        drop(current);
         let foreign = self.inner.raft.cluster() != Some(cluster);
 
         // Stage the rows. Clients still see the old content.
@@ -245,11 +254,21 @@ impl Store {
         Some(report)
     }
 
-    /// Whether this cluster was started with `-init-from`, has restored nothing yet, and `backup` is older than the
-    /// backup of that option or from another cluster.
-    async fn awaits_newer_backup(&self, backup: BackupPosition) -> Result<bool> {
-        let view = Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?;
-        Ok(ForkView::of(&view.state).would_forget_secrets(backup))
+    /// Refuses a backup that can have a value which was erased after it.
+    async fn check_erasures(&self, current: &State, chunks: &[Bytes]) -> Result<()> {
+        if !current.has_erasures() {
+            return Ok(());
+        }
+        // The search reads the whole backup, so it runs on another thread.
+        let (current, chunks) = (Box::new(current.clone()), chunks.to_vec());
+        let search = self.inner.world.blocking(move || current.find_erased_key(&chunks)).await;
+        let found = search.map_err(|_| Error::Retry("nothing was restored: this server has stopped".into()))??;
+        let Some(key) = found else { return Ok(()) };
+        Err(Error::Request(format!(
+            "nothing was restored: the backup can have a leaked value that kv erase has removed since, such as one of \
+             {key:?}. Use a later backup. Or run quorate snapshot restore -undo-erasures, or add ?undo-erasures, and then \
+             erase the value again"
+        )))
     }
 
     /// Refuses to erase data with the backup of another cluster, or else says what the restore keeps.

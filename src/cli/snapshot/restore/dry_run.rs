@@ -61,6 +61,8 @@ struct RestoreDryRun {
     withheld: Vec<RevivedToken>,
     /// Whether the restore would be refused for the lack of `-overwrite`.
     needs_overwrite: bool,
+    /// The same for `-undo-erasures`.
+    needs_undo_erasures: bool,
 }
 
 /// `None` is unknown.
@@ -144,6 +146,10 @@ pub(super) async fn run(cx: &mut CliContext, restore: &SnapshotRestoreArgs) -> a
         capacity.check_file(size)
     }));
     let (mut backup, report) = checked.await.map(|decoded| (Box::new(decoded.archive), decoded.report))?;
+    let needs_undo_erasures = match &cluster {
+        Some(cluster) if !restore.undo_erasures => cluster.state.find_erased_key(&backup.chunks)?.is_some(),
+        _ => false,
+    };
     backup.state = load(std::mem::take(&mut backup.chunks))?;
     if let Some(report) = &report {
         write!(cx.err, "{report}")?;
@@ -204,6 +210,7 @@ pub(super) async fn run(cx: &mut CliContext, restore: &SnapshotRestoreArgs) -> a
         revived,
         withheld,
         needs_overwrite: !is_own && !restore.overwrite && now.has_data_to_lose(),
+        needs_undo_erasures,
         caller_deleted: !keeps_token && token.is_some_and(|secret| loses_token(now, &backup.state, &secret)),
     };
     cx.print(&plan, |out| describe(&plan).iter().try_for_each(|line| writeln!(out, "{}", clean(line))))
@@ -456,6 +463,12 @@ fn describe(plan: &RestoreDryRun) -> Vec<String> {
         lines.extend([
             String::new(),
             "This cluster has data with another history, so the restore needs -overwrite.".into(),
+        ]);
+    }
+    if plan.needs_undo_erasures {
+        lines.extend([
+            String::new(),
+            "The backup can have a value that kv erase has removed since, so the restore needs -undo-erasures.".into(),
         ]);
     }
     lines

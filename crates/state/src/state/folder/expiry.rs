@@ -59,6 +59,11 @@ impl State {
         self.kv.tracking.expiries.rows.get(key.as_bytes()).is_some()
     }
 
+    /// The keys with a prefix that have an expiry.
+    pub fn expiring_keys(&self, prefix: &Key) -> impl Iterator<Item = &Key> {
+        self.kv.tracking.expiries.rows.under(prefix.clone()).map(|(key, _)| key)
+    }
+
     pub(super) fn set_expiry(&mut self, key: &Key, life: Duration, step: &mut CommandExecution<'_>) {
         if self.kv.get(key.as_bytes()).is_some() {
             KeyChangeTracking::clear_expiry(&mut self.kv.tracking, key);
@@ -69,8 +74,7 @@ impl State {
 
     /// Removes the expiries of all keys with a prefix.
     pub(in crate::state) fn keep_keys(&mut self, prefix: &Key) {
-        let expiring = self.kv.tracking.expiries.rows.prefix(prefix.as_bytes(), None);
-        for key in Vec::from_iter(expiring.map(|(key, _)| key.clone())) {
+        for key in Vec::from_iter(self.expiring_keys(prefix).cloned()) {
             KeyChangeTracking::clear_expiry(&mut self.kv.tracking, &key);
         }
     }

@@ -8,6 +8,7 @@
 //! files.
 
 mod drafts;
+mod erasures;
 mod expiry;
 mod incidents;
 mod instances;
@@ -37,6 +38,8 @@ use crate::limits::{MAX_DRAFTS, MAX_NAME, MAX_REPORTS, MAX_UPLOADS, MIB, UPLOADS
 use crate::state::refusal::{Entity, Refusal, Result};
 
 pub use drafts::{FolderCommit, FolderDraft, KeyEdit, NewDraft};
+pub(super) use erasures::key_of_value;
+pub use erasures::{ErasedPrefixes, ErasureRecords};
 pub(super) use incidents::Incident;
 pub use locks::SkippedKeys;
 pub use protection::ReplicatedKeyProtection;

@@ -2,7 +2,7 @@
 //!
 //! Rules stay in their datacenter. A source derives the secrecy from them, and a copy stores it beside its own rules. An
 //! erasure names only its key, because neither the leaked bytes nor a digest of them may be stored. So a copy erases all
-//! old values of that key.
+//! old values of that key. Restores consult the same records (`erasures.rs`).
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::{FolderRuleTable, VersionErasure};
 use crate::codec::stored;
 use crate::limits::MAX_ERASURES;
 use crate::state::index::OrdMap;
-use crate::state::lifecycle::ReplicaRecordIter;
+use crate::state::lifecycle::{ReplicaRecordIter, RestoreContext};
 use crate::state::replica::{ReplicaRecord, ReplicatedDataset};
 use crate::state::revocations::rule_key;
 use crate::state::table::{Table, TableRow, id, row_digest};
@@ -47,6 +47,14 @@ impl ReplicatedKeyProtection {
         let (ReplicatedKeyProtection::Secrecy { prefix: key, .. } | ReplicatedKeyProtection::Erasure { key, .. }) =
             self;
         key
+    }
+
+    /// The key and the revision of an erasure.
+    fn as_erasure(&self) -> Option<(&Key, u64)> {
+        match self {
+            ReplicatedKeyProtection::Erasure { revision, key } => Some((key, *revision)),
+            ReplicatedKeyProtection::Secrecy { .. } => None,
+        }
     }
 
     fn row_key(&self) -> Key {
@@ -101,6 +109,17 @@ impl FolderRuleTable {
         self.protections.under(SECRECY, prefix).chain(self.protections.under(ERASURE, prefix))
     }
 
+    /// The erasures whose keys begin with a prefix, or with which it begins.
+    pub(super) fn erasures_around<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a Key, u64)> + use<'a> {
+        let (rows, inner) = (&self.protections.rows, row_key(ERASURE, &Key::from(prefix)));
+        let outer = Vec::from_iter(rows.prefixes_of(inner.as_bytes()).filter(|(key, _)| **key != inner));
+        outer.into_iter().chain(rows.under(inner)).filter_map(|(_, protection)| protection.as_erasure())
+    }
+
+    pub(super) fn erasure_count(&self) -> usize {
+        self.protections.rows.count(&[ERASURE])
+    }
+
     /// The secrecy that the sources of replicas have sent. The longest prefix decides.
     pub fn copied_secrecy(&self) -> impl Iterator<Item = (&Key, bool)> {
         self.protections.secrecy.iter().map(|(prefix, is_secret)| (prefix, *is_secret))
@@ -148,10 +167,30 @@ impl State {
         self.forget_oldest_erasures();
     }
 
+    /// A restore takes the protections of its backup, and forgets none of the cluster's own erasures: an older backup
+    /// can still have their values.
+    pub(super) fn merge_erasures(&mut self, at: &RestoreContext<'_>) {
+        let saved = &at.backup.rules().protections.rows;
+        for (key, protection) in saved.prefix(b"", None) {
+            self.tracking_mut().rules.protections.load(key.clone(), ReplicatedKeyProtection::clone(protection));
+        }
+        if !self.semantics().restore_keeps_erasures() {
+            return;
+        }
+        for (key, revision) in at.current.own_erasures(b"") {
+            let erasure = ReplicatedKeyProtection::Erasure { revision, key: key.clone() };
+            // Erasures sort by their revision.
+            if saved.get(erasure.row_key().as_bytes()).is_none_or(|known| **known < erasure) {
+                self.tracking_mut().rules.protections.load(erasure.row_key(), erasure);
+            }
+        }
+        self.forget_oldest_erasures();
+    }
+
     /// Keeps only the newest `MAX_ERASURES` erasures of this datacenter's own keys.
     fn forget_oldest_erasures(&mut self) {
         let protections = &self.rules().protections;
-        if protections.rows.count(&[ERASURE]) > MAX_ERASURES {
+        if self.rules().erasure_count() > MAX_ERASURES {
             let any_key = Key::from("");
             let own = protections.under(ERASURE, &any_key).filter(|erasure| self.check_own_key(erasure.key()).is_ok());
             // Erasures sort by their revision.

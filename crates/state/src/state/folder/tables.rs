@@ -142,13 +142,13 @@ pub(in crate::state) static DRAFT_BASES: TableDeclaration<Base> = TableDeclarati
 };
 
 pub(in crate::state) static PROTECTIONS: TableDeclaration<ReplicatedKeyProtection> = TableDeclaration {
-    name: "secrecy and erasures for copies",
+    name: "erasures, and the secrecy of copies",
     kind: "FolderRule",
     of: |state| &state.kv.tracking.rules.protections.rows,
     load: |state, key, row| state.tracking_mut().rules.protections.load(key, row),
     lifecycle: TableLifecycle {
         backup: OnBackup::Saved,
-        restore: OnRestore::Replace(|row, _| Some(row.clone())),
+        restore: OnRestore::Merge(State::merge_erasures),
         rebuild: RebuiltBy::Nobody,
         import: OnConsulImport::Skipped,
         replication: OnReplication::Copied(State::protection_records),

@@ -4,6 +4,7 @@
 mod bounds;
 mod callers;
 mod ceiling;
+mod erasures;
 mod folder;
 mod footprint;
 mod format;

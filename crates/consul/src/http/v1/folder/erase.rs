@@ -129,11 +129,10 @@ fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<E
         search.find_in_edits(draft, &mut found);
     }
 
-    // A copy can keep a value for longer than its source, so a single named key counts even if nothing was found.
+    // A copy or a backup can keep a value for longer than this cluster, so what the request names counts even if nothing
+    // was found.
     let mut copied_keys = BTreeSet::from_iter(found.old_values.into_iter().map(|(key, _)| key));
-    if !recurse {
-        copied_keys.insert(prefix.clone());
-    }
+    copied_keys.insert(prefix.clone());
     Ok(ErasurePlan {
         erasure: found.erasure,
         copied_keys: Vec::from_iter(copied_keys),

@@ -8,6 +8,7 @@ mod erase;
 mod log;
 mod merge;
 mod read;
+mod removals;
 mod rollout;
 mod search;
 mod write;
@@ -192,6 +193,13 @@ pub static ROUTES: &[HttpRoute] = &[
             RequestBodyKind::Bytes("The leaked bytes, or nothing with `all`."),
         ),
         |call, body| boxed(erase::put(call, body)),
+    ),
+    HttpRoute::summary(
+        "/v1/folder/removals/{*prefix}",
+        "Lists the keys of a folder that will expire, and the erasures that count for its keys.",
+        &[],
+        READ,
+        |call, _| boxed(removals::get(call)),
     ),
     change(
         Method::PUT,

@@ -44,6 +44,7 @@ pub static ROUTES: &[HttpRoute] = &[
         parameters: &[&[
             flag("overwrite", "Lets the backup of another cluster replace the data and the tokens of this one."),
             flag("undo-revocations", "Also brings back the tokens and permissions of the cluster's own backup."),
+            flag("undo-erasures", "Accepts a backup that can have a value which was erased after it."),
             flag("keep-token", "Keeps the token of this request, also where the backup's tokens replace all others."),
             flag("report", "Responds with the revived tokens and the delay of locks. Without it, the body is empty."),
         ]],
@@ -94,7 +95,8 @@ pub async fn restore(call: ServerCall, mut body: Body) -> HandlerResult {
     let (keep_token, has_report) = (call.query.switch("keep-token")?, call.query.switch("report")?);
     let accessor = call.store.local_authorizer(&call.caller).ok().and_then(|authorizer| authorizer.accessor());
     let (overwrite, undo_revocations) = (call.query.has("overwrite"), call.query.has("undo-revocations"));
-    let restorer = RestoreCaller { accessor, keep_token, overwrite, undo_revocations };
+    let undo_erasures = call.query.has("undo-erasures");
+    let restorer = RestoreCaller { accessor, keep_token, overwrite, undo_revocations, undo_erasures };
     // Before reading the body, wait for the only permit to restore, and check that a file of the declared size fits.
     let declared = body.size_hint().lower();
     let admitted = async {
