@@ -1,9 +1,9 @@
-//! `quorate usage`, and the prefixes that `quorate doctor` names, with real permissions.
+//! `quorate usage`, and the prefixes and tokens that `quorate doctor` names, with real permissions.
 
 use serde_json::json;
 
-use super::etcd::ACL;
-use crate::support::{Agent, Client, wait_until};
+use super::etcd::{ACL, Etcd};
+use crate::support::{Agent, Client, request, wait_until};
 
 fn client_with(root: &Client, name: &str, rules: &str) -> Client {
     root.put("/v1/acl/policy", json!({"Name": name, "Rules": rules}));
@@ -47,4 +47,30 @@ fn the_policy_for_lists_of_keys_guards_their_usage() {
         let client = client_with(&root, policy, &format!(r#"key_prefix "" {{ policy = "{policy}" }}"#));
         assert_eq!(client.get("/v1/usage?space=consul")["Prefixes"].as_array().unwrap().len(), count, "{policy}");
     }
+}
+
+#[test]
+fn a_token_at_its_share_gets_no_new_session_or_lease_and_doctor_names_it() {
+    let etcd = Etcd::start(&[ACL]);
+    let root = etcd.agent.client("root");
+    root.must_run("quota set shop/ 100KiB");
+    root.must_run("operator cluster set -quota-bytes=4194304");
+    let rules = r#"key_prefix "shop/" { policy = "write" }
+        etcd_key_prefix "/shop/" { policy = "write" }
+        session_prefix "" { policy = "write" }"#;
+    root.put("/v1/acl/policy", json!({"Name": "shop", "Rules": rules}));
+    let token = root.create_token_with(json!({"Policies": [{"Name": "shop"}]}));
+    let (shop, session) = (root.with(&token.secret), json!({"Name": "n".repeat(500)}).to_string());
+    let first = shop.put("/v1/session/create", &session)["ID"].as_str().unwrap().to_owned();
+    let flood = (0..2_000).map(|_| shop.send("PUT", "/v1/session/create", &session)).find(|it| it.status != 200);
+    for refused in [flood.expect("nothing stops the flood"), shop.send("PUT", "/v1/lock/shop/lock?ttl=15s&candidate=", "")] {
+        assert!(refused.status == 500 && refused.text().contains("one token's share"), "{}", refused.text());
+    }
+    let lease = request(etcd.port, "POST", "/v3/lease/grant", &[("Authorization", &token.secret)], br#"{"TTL": 60}"#);
+    assert_eq!(lease.unwrap().json()["message"], "etcdserver: mvcc: database space exceeded");
+
+    assert_eq!(shop.put(&format!("/v1/kv/shop/lock?acquire={first}"), ""), true);
+    assert!(etcd.call("lease/grant", json!({"TTL": 60}))["ID"].is_string());
+    assert!(etcd.call("maintenance/alarm", json!({}))["alarms"].is_null());
+    wait_until("the warning", || doctor(&root).contains(&format!("token with accessor {}", token.accessor)));
 }

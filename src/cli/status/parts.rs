@@ -437,11 +437,13 @@ fn certificates(diagnosis: &Diagnosis, now: WallTime) -> StatusSection {
         .doubted(missing_details(diagnosis).as_deref())
 }
 
-/// Counts as `quorate doctor` does, but the quota of a prefix is only mentioned: it stops one team, and not the cluster.
+/// Counts as `quorate doctor` does, but the quota of a prefix and the share of a token are only mentioned: they stop one
+/// team, and not the cluster.
 fn problems(diagnosis: &Diagnosis) -> StatusSection {
     let lasting = diagnosis.problems.iter().filter(|problem| !problem.transient);
-    let (of_prefixes, of_cluster): (Vec<_>, Vec<_>) =
-        lasting.partition(|problem| problem.kind == ProblemKind::PrefixQuotaNear.name());
+    let (prefix_kind, token_kind) = (ProblemKind::PrefixQuotaNear.name(), ProblemKind::TokenShareNear.name());
+    let (of_teams, of_cluster): (Vec<_>, Vec<_>) =
+        lasting.partition(|problem| problem.kind == prefix_kind || problem.kind == token_kind);
     let mut kinds = BTreeMap::<(bool, &str), Vec<&Problem>>::new();
     for problem in of_cluster {
         let is_mild = problem.severity != Severity::Error.name();
@@ -461,7 +463,10 @@ fn problems(diagnosis: &Diagnosis) -> StatusSection {
     let details = json!({ "Count": count, "Kinds": details });
     let level = if kinds.keys().any(|(is_mild, _)| !*is_mild) { HealthLevel::Error } else { HealthLevel::Warning };
     match count {
-        0 if of_prefixes.is_empty() => StatusSection::new(HealthLevel::Ok, "none".into(), details),
+        0 if of_teams.is_empty() => StatusSection::new(HealthLevel::Ok, "none".into(), details),
+        0 if of_teams.iter().any(|problem| problem.kind == token_kind) => {
+            StatusSection::new(HealthLevel::Ok, "only limits of teams; see quorate doctor".into(), details)
+        }
         0 => StatusSection::new(HealthLevel::Ok, "only quotas of prefixes; see quorate quota list".into(), details),
         _ => StatusSection::new(level, format!("{count} open; see quorate doctor"), details).with_lines(lines),
     }

@@ -133,6 +133,15 @@ fn the_full_quota_of_a_prefix_leaves_the_cluster_well() {
 }
 
 #[test]
+fn the_used_up_share_of_a_token_leaves_the_cluster_well() {
+    let problem = json!({"Node": "h1", "Kind": "token_share_near", "Severity": "warning", "Subject": "user"});
+    let diagnosis = read(json!({"Nodes": 1, "Problems": [problem], "Details": details()}));
+    let (level, text) = rendered(&StatusReadings { diagnosis, ..healthy() }, false);
+    assert_eq!(level, HealthLevel::Ok, "{text}");
+    assert!(text.ends_with("Problems      only limits of teams; see quorate doctor\n"), "{text}");
+}
+
+#[test]
 fn without_a_leader_gossip_shows_the_lost_quorum() {
     let readings = StatusReadings {
         leader: read(json!("")),

@@ -159,8 +159,10 @@ impl From<WriteError<EtcdError>> for GrpcStatus {
         let WriteError::Refused(refusal) = error else { return error.untyped().into() };
         tracing::debug!(%refusal, "a call of etcd's API is refused");
         match refusal {
-            // Clients recognize this error by its exact text, so it cannot name the prefix.
-            refusal::Refusal::QuotaExceeded { .. } | refusal::Refusal::PrefixQuotaExceeded { .. } => NO_SPACE,
+            // Clients recognize this error by its exact text, so it cannot name the prefix or the token.
+            refusal::Refusal::QuotaExceeded { .. }
+            | refusal::Refusal::PrefixQuotaExceeded { .. }
+            | refusal::Refusal::TokenShareExceeded { .. } => NO_SPACE,
             refusal::Refusal::InvalidUserChange { reason } => reason.into(),
             refusal::Refusal::PartlyApplied => TIMED_OUT,
             refusal::Refusal::EtcdClaimDelayed => LOCK_DELAYED,

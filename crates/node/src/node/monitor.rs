@@ -139,11 +139,7 @@ impl ProblemMonitor {
                 world.problems().replace(ProblemKind::ConfigNotApplied, unapplied);
                 self.check_as_leader(store, &mut rule_gaps);
                 self.check_locks_and_imports(store, &mut importers);
-                let near = match is_leader(store) {
-                    true => prefix_quotas.of(world, store.read_local(State::clone).into()).await,
-                    false => Vec::new(),
-                };
-                world.problems().replace(ProblemKind::PrefixQuotaNear, near);
+                prefix_quotas.report(world, is_leader(store).then(|| store.read_local(State::clone).into())).await;
             }
             if let Some((port, store)) = self.etcd.as_ref().zip(self.context.backend.store()) {
                 let outcome = port.check(store.read_local(|state| state.users().is_enabled()));

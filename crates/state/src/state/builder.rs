@@ -25,7 +25,7 @@ impl Default for ImportedStateBuilder {
 impl ImportedStateBuilder {
     /// Executes a command with all its rules.
     pub fn execute(&mut self, command: &Command) -> Result<(), String> {
-        self.0.execute(0, command, &mut Vec::new()).reply.map(drop).map_err(|refusal| refusal.to_string())
+        self.0.execute(0, command, None, &mut Vec::new()).reply.map(drop).map_err(|refusal| refusal.to_string())
     }
 
     /// Adds a key. A lock needs its session only by the end.

@@ -108,7 +108,7 @@ pub(super) static CANDIDACIES: TableDeclaration<Candidacy> = TableDeclaration {
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct CandidacyTable {
-    rows: Table<Candidacy>,
+    pub rows: Table<Candidacy>,
     // Derived from the rows, not stored.
     /// The sessions with a value, by their lock.
     publishers: OrdSet<(Key, Uuid)>,

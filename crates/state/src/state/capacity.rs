@@ -3,7 +3,8 @@
 //! A full cluster must stay usable, and able to become smaller. So the quota never refuses deletions, sessions, locks,
 //! semaphores, results of checks, maintenance, intentions, the registration of members, a restore or a replica. For all
 //! other commands, the declaration of the tables that they add to decides ([`AtQuota`]). `ceiling.rs` and `bounds.rs`
-//! limit what the quota lets through, and `prefix_quota` applies the same rule to a prefix.
+//! limit what the quota lets through, and `prefix_quota` applies the same rule to a prefix. `token_share.rs` keeps one
+//! token from filling the quota with rows that have no prefix.
 
 use super::lifecycle::AtQuota;
 use super::refusal::{Refusal, Result};

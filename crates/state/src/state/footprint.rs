@@ -17,7 +17,7 @@ use super::{Session, State, users, zookeeper};
 /// What each row of a table takes beside the bytes of its key and its fields.
 pub(super) const fn row_overhead(table: u8) -> u64 {
     match table {
-        id::COORDINATES | id::ETCD_LEASES | id::PREFIX_QUOTAS => 100,
+        id::COORDINATES | id::ETCD_LEASES | id::PREFIX_QUOTAS | id::CHARGES => 100,
         id::ELECTED_SERVICES | id::USER_ROLES | id::DRAFT_BASES | id::PROTECTIONS | id::IDENTITIES => 130,
         id::ETCD_KEYS | id::DRAFT_KEYS | id::JOB_RUNS => 170,
         id::KV => 180,

@@ -127,6 +127,7 @@ impl State {
         self.queues.assert_consistent(self);
         self.revoked.assert_consistent(self);
         self.candidacies.assert_consistent(self);
+        self.charges.assert_consistent(self);
         self.requests.assert_consistent(self.entries);
         self.catalog.assert_consistent();
         self.etcd.assert_consistent();

@@ -73,6 +73,7 @@ mod subject;
 mod table;
 mod tables;
 pub mod timeline;
+mod token_share;
 mod tombstones;
 mod tree;
 mod twins;
@@ -147,6 +148,7 @@ pub struct State {
     elected: Arc<table::Table<elected::ElectedService>>,
     job_runs: Arc<table::Table<JobRun>>,
     prefix_quotas: Arc<prefix_quota::PrefixQuotaTable>,
+    charges: Arc<token_share::TokenChargeTable>,
     catalog: Catalog,
     departed: Arc<departed::DepartedServices>,
     acl: AclTables,
@@ -202,6 +204,8 @@ struct CommandExecution<'a> {
     /// The raft term of the command's entry.
     term: u64,
     time: LogTime,
+    /// See [`EntryCaller::token`].
+    token: Option<Uuid>,
     changed: bool,
     /// Keys that this command locked.
     granted: BTreeSet<Key>,
@@ -231,6 +235,7 @@ impl<'a> CommandExecution<'a> {
             revision,
             term,
             time,
+            token: None,
             changed: false,
             granted: BTreeSet::new(),
             freed: BTreeSet::new(),
@@ -307,13 +312,13 @@ impl State {
             // same request id.
             return CommandResponse { revision: self.revision, reply: Ok(CommandReply::PermissionsChanged) };
         }
-        let Some((id, admission)) = admission else { return self.execute(term, &entry.command, touched) };
+        let Some((id, admission)) = admission else { return self.execute(term, &entry.command, caller.token, touched) };
         probe!(matches!(admission, DeduplicationResult::Repeat(_)), "a repeated write gets its first response");
         probe!(admission == DeduplicationResult::Forgotten, "a write arrives after its request id is forgotten");
         self.requests.admit(id, position, &admission);
         let reply = match admission {
             DeduplicationResult::First => {
-                let response = self.execute(term, &entry.command, touched);
+                let response = self.execute(term, &entry.command, caller.token, touched);
                 self.requests.remember(id, caller, &response, self.semantics());
                 return response;
             }
@@ -330,7 +335,13 @@ impl State {
     }
 
     /// Executes a command. All its changes get the next revision. A command that changes nothing takes no revision.
-    fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<TouchedRow>) -> CommandResponse {
+    fn execute(
+        &mut self,
+        term: u64,
+        command: &Command,
+        token: Option<Uuid>,
+        touched: &mut Vec<TouchedRow>,
+    ) -> CommandResponse {
         // An empty store responds with index 1, because 0 means "do not wait" to clients. So the first change has index
         // 2, and wakes a client that waits for a change after 1.
         let revision = self.revision.max(1) + 1;
@@ -338,6 +349,7 @@ impl State {
         // A copy of the old state, only for the self-checks at the end.
         let checked = (is_observed() || (cfg!(debug_assertions) && self.has_leases())).then(|| Box::new(self.clone()));
         let mut step = CommandExecution::new(revision, term, self.log_time, touched);
+        step.token = token;
         step.spares_locks = self.semantics().folders_spare_locks();
         let dispatched = self.dispatch_reviewed(command, &mut step);
         debug_assert!(dispatched.is_ok() || !step.changed, "a refused command must change nothing");
@@ -348,6 +360,7 @@ impl State {
             let revoked = self.indexes.of(WatchSubject::Revoked);
             touched[before..].iter().for_each(|change| self.indexes.raise(change.subject, change.revision));
             self.record_revocations(revoked, &touched[before..]);
+            self.end_charges(&touched[before..]);
         }
         if let Some(older) = checked {
             self.assert_lease_ends(&older, command, &touched[before..]);
@@ -374,12 +387,17 @@ impl State {
         dispatched.map_err(|refusal| if step.changed { Refusal::PartlyApplied } else { refusal })
     }
 
-    /// Hands a command to the code that executes it.
+    /// Executes a command that the quotas and the ceilings have let through.
     fn dispatch(&mut self, command: &Command, step: &mut CommandExecution<'_>) -> Result<CommandReply> {
         if step.revision >= MAX_REVISION {
             return Err(Refusal::RevisionsExhausted);
         }
         self.check_writable(command)?;
+        self.within_token_share(command, step)
+    }
+
+    /// Hands a command to the code that executes it.
+    fn dispatch_to_table(&mut self, command: &Command, step: &mut CommandExecution<'_>) -> Result<CommandReply> {
         // Most commands only report whether they were done. Those with a reply of their own return it directly.
         let done = match command {
             Command::KvSet { key, value, flags, cas } => self.set_key(key, value, *flags, *cas, step)?,

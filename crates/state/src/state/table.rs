@@ -142,6 +142,8 @@ pub(super) mod id {
     pub const JOB_RUNS: u8 = 106;
     pub const ELECTED_SERVICES: u8 = 107;
     pub const PREFIX_QUOTAS: u8 = 108;
+    /// The tokens whose shares the sessions and leases count against.
+    pub const CHARGES: u8 = 109;
 }
 
 pub(super) trait TableRow: Stored + Eq {

@@ -677,6 +677,7 @@ pub(super) static TABLES: &[&dyn DeclaredTable] = &[
     &super::jobs::JOB_RUNS,
     &super::elected::ELECTED_SERVICES,
     &super::prefix_quota::PREFIX_QUOTAS,
+    &super::token_share::CHARGES,
 ];
 
 /// The tables of the catalog share their indexes.

@@ -14,7 +14,9 @@ impl HttpError {
     pub(crate) fn refused(refusal: &Refusal, invalid: fn(String) -> HttpError) -> HttpError {
         let text = refusal.to_string();
         match refusal {
-            Refusal::QuotaExceeded { .. } | Refusal::PrefixQuotaExceeded { .. } => HttpError::internal(text),
+            Refusal::QuotaExceeded { .. }
+            | Refusal::PrefixQuotaExceeded { .. }
+            | Refusal::TokenShareExceeded { .. } => HttpError::internal(text),
             Refusal::PartlyApplied => HttpError::new(StatusCode::GATEWAY_TIMEOUT, text),
             // These are final. After a 500, the clients of locks would try again.
             Refusal::ReviewRequired { .. }
@@ -82,6 +84,7 @@ mod tests {
         for (refusal, status) in [
             (Refusal::QuotaExceeded { bytes: 2, quota: 1 }, 500),
             (Refusal::PrefixQuotaExceeded { space: Default::default(), prefix: "p/".into(), bytes: 2, quota: 1 }, 500),
+            (Refusal::TokenShareExceeded { bytes: 2, share: 1 }, 500),
             (Refusal::ReviewRequired { prefix: "p".into(), key: "pk".into() }, 400),
             (Refusal::LockWithoutValue { key: "pk".into(), prefix: "p".into() }, 400),
             (Refusal::ReadOnlyCopy { dataset: ReplicatedDataset::Prefix("p".into()), source: "dc2".into() }, 400),

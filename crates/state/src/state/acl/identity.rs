@@ -85,6 +85,15 @@ impl AclTables {
         self.identity(accessor).map_or(accessor, |identity| identity.principal)
     }
 
+    /// The accessor of one token with this principal. It may visit the identities of all tokens.
+    pub fn token_of_principal(&self, principal: Uuid) -> Option<Uuid> {
+        if self.token(principal).is_some() {
+            return Some(principal);
+        }
+        let (key, _) = self.identities.prefix(b"", None).find(|(_, identity)| identity.principal == principal)?;
+        Uuid::from_slice(key.as_bytes()).ok()
+    }
+
     /// What a log calls the bearer of a token: its subject, or else its description.
     pub fn author(&self, accessor: Uuid) -> &str {
         subject_of(self, accessor).or_else(|| Some(self.token(accessor)?.token.description.as_str())).unwrap_or("")

@@ -12,7 +12,7 @@
 //! | 10 | codes of refusals, the callers of entries, a quota that counts memory, join tokens, etcd's users, and imports |
 //! | 11 | one ceiling for all tables, request ids that a token can only evict itself, and the roll of hosts |
 //! | 12 | forks that know that they are one, and labels of join tokens |
-//! | 13 | revoked holds of locks, changes of folders that obey fences and spare locks, timelines, rivals, departed services, protections that add up, campaigns, runs of jobs, quotas of prefixes, and a count of revoked roots |
+//! | 13 | revoked holds of locks, changes of folders that obey fences and spare locks, timelines, rivals, departed services, protections that add up, campaigns, runs of jobs, quotas of prefixes, shares of tokens, and a count of revoked roots |
 //!
 //! Two things here must stay exactly as they are:
 //!

@@ -1,7 +1,8 @@
 //! What counts towards the usage of a prefix: the footprint of all rows that a client can pile up there, and delete.
 //!
 //! In Consul's key space, those are keys, the runs of jobs, and what folders keep (`folder/usage.rs`). The histories do
-//! not count, because mere updates fill them. Neither do sessions and leases, which have no prefix.
+//! not count, because mere updates fill them. Neither do sessions and leases, which have no prefix
+//! (`token_share.rs`).
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -63,7 +63,7 @@ impl State {
             // In the order of `table.rs`.
             SequenceZero | IncarnationFromFuture | TooManyOpenRequests | RequestIdReused
             | RequestIdOfAnotherToken | ClusterLockDelayTooLong | ClusterYields => RefusalBlame::Client,
-            PrefixQuotaExceeded { .. } | InvalidQuotaPrefix { .. } => RefusalBlame::Client,
+            PrefixQuotaExceeded { .. } | InvalidQuotaPrefix { .. } | TokenShareExceeded { .. } => RefusalBlame::Client,
             EmptyKey | KeyTooLong { .. } | ValueTooLarge { .. } | VerbNotFenceable
             | LockedTwice { .. } | LockWaitTooLong { .. } | LockHasTwin { .. } => RefusalBlame::Client,
             CampaignChanged | CampaignNeedsExactSession | CampaignValueTooLarge { .. } | InstanceCannotLead { .. }

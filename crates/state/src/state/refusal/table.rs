@@ -49,6 +49,9 @@ refusals! {
     262 TooManyPrefixQuotas =>
         "a cluster has at most {} quotas of prefixes: delete some, or give a shorter prefix one quota for several",
         crate::limits::MAX_PREFIX_QUOTAS;
+    263 TokenShareExceeded { bytes: u64, share: u64 } =>
+        "{QUOTA_EXCEEDED}: the sessions, candidates and leases of this token take {bytes} bytes, and one token's share is \
+         {share}. End some of them, or have an operator raise the quota with quorate operator cluster set -quota-bytes";
     6 SettingsNeedUpgrade => "these settings need cluster version 8";
     7 ClusterLockDelayTooLong => "locks can be delayed by at most {MAX_RECOVERY_DELAY:?}";
     8 FactsNeedUpgrade => "this needs cluster version 9";

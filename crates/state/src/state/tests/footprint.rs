@@ -129,6 +129,19 @@ fn campaigns_count_their_values_and_the_names_of_their_services() {
 }
 
 #[test]
+fn the_charges_of_tokens_count() {
+    use super::prefix_quota::token_share;
+    let mut state = token_share::shared_cluster(1 << 30);
+    for number in 0..ROWS {
+        let lease = i64::from_be_bytes(name(number).as_bytes().try_into().unwrap());
+        token_share::run_as(&mut state, Some(Uuid::from_u128((number % 20).into())), token_share::grant(lease))
+            .unwrap();
+    }
+    // The leases and their charges.
+    assert_eq!(assert_footprints(&state), 2);
+}
+
+#[test]
 fn the_runs_of_jobs_count() {
     let mut state = empty();
     must(&mut state, register("n"));

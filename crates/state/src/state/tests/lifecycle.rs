@@ -329,6 +329,13 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
 pub(super) fn filled(mark: &str) -> State {
     let mut state = empty();
     commands(mark).into_iter().for_each(|(_, command)| must(&mut state, command));
+    let lease = i64::from_le_bytes(mark.as_bytes().try_into().unwrap());
+    super::prefix_quota::token_share::run_as(
+        &mut state,
+        Some(uuid(mark, 1)),
+        super::prefix_quota::token_share::grant(lease),
+    )
+    .unwrap();
     state.begin_trim(&mark.into());
     state.requests.evicted.rows.insert(mark.into(), std::sync::Arc::default());
     copy(&mut state, &ReplicatedDataset::Prefix(format!("{mark}/copy/").as_str().into()), mark, Vec::new());
@@ -511,6 +518,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::REPLICA_PARTS, "one batch for each replica, which the bounds of its source limit"),
     (id::ETCD_ENDPOINTS, "a row for each server"),
     (id::OWNERS, "a row for each session"),
+    (id::CHARGES, "a row for each session, revoked hold or lease"),
     (id::EXPIRIES, "a row for each key"),
     (id::STAMPS, "a row for each version"),
     (id::TRIMS, "a row for each prefix with more than VERSIONS_AT_ONCE versions"),

@@ -285,6 +285,13 @@ kinds! {
         "a prefix is near its quota, or has reached it",
         "see quorate quota list; delete keys of that prefix, or raise its quota with quorate quota set";
 
+    /// The sessions, candidates and etcd leases of a token or a user take at least 80 % of
+    /// [its share](docs/reference/quotas.md#sessions-and-leases) of the storage quota. At 100 %, only that token gets no new
+    /// ones, so `quorate status` still counts the cluster as well.
+    TokenShareNear, "token_share_near", Warning, CONDITION,
+        "a token is near its share of sessions and leases, or has reached it",
+        "end the sessions and leases that its client does not need, or raise the storage quota";
+
     /// A client has exceeded its [share of the node's resources](docs/reference/servers.md#a-clients-share)
     /// or its [request rate limit](docs/operate/access.md#limit-the-requests-of-a-client). The message names the last
     /// client that did so.

@@ -83,6 +83,7 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
     let later = [
         "RequestIdReused",
         "RequestIdOfAnotherToken",
+        "TokenShareExceeded",
         "ClusterYields",
         "LockHasTwin",
         "PartlyApplied",
