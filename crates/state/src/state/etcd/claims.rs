@@ -42,12 +42,17 @@ fn queue_suffix(lease: i64) -> String {
 }
 
 impl PutOp {
-    /// Whether it writes the key of a lock or an election, which has a lease and a small value. `is_claim` is
-    /// [that of its transaction](EtcdTxn::is_claim).
-    pub(in crate::state) fn is_of_lock(&self, is_claim: bool) -> bool {
-        let Some(lease) = self.lease.filter(|lease| *lease != 0) else { return false };
+    /// Whether it writes the key of a lock, an election or one of its members, which has a lease and a small value.
+    /// `is_claim` is [that of its transaction](EtcdTxn::is_claim).
+    pub(in crate::state) fn is_of_lock(&self, etcd: &EtcdKeySpace, is_claim: bool) -> bool {
+        let Some(lease) = self.lease.and_then(|id| etcd.lease(id)) else { return false };
         self.value.as_ref().is_none_or(|value| value.len() <= LOCK_VALUE_ABOVE_QUOTA)
-            && (is_claim || self.key.as_bytes().ends_with(queue_suffix(lease).as_bytes()))
+            && (is_claim || self.is_of_queue() || lease.life() <= ETCD_LOCK_LIFE)
+    }
+
+    /// Whether its key ends with its lease.
+    pub(in crate::state) fn is_of_queue(&self) -> bool {
+        self.lease.is_some_and(|lease| self.key.as_bytes().ends_with(queue_suffix(lease).as_bytes()))
     }
 }
 
@@ -216,8 +221,7 @@ impl State {
             // With such a key, a former holder would lead again, and its fenced writes would succeed.
             let has_left = is_foreign || current.create_revision(key) != backup.create_revision(key);
             if has_left {
-                let row = self.etcd.rows.remove(key.as_bytes());
-                self.etcd.attach(key, row.as_deref(), None);
+                self.etcd.remove_without_revision(key);
             }
         }
     }

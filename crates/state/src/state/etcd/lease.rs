@@ -98,6 +98,18 @@ impl EtcdKeySpace {
         Ok(())
     }
 
+    /// Removes all keys that have a lease without a new revision, and returns their number.
+    pub(in crate::state) fn remove_leased_keys(&mut self) -> usize {
+        let keys = Vec::from_iter(self.attached.iter().map(|(_, key)| key.clone()));
+        keys.iter().for_each(|key| self.remove_without_revision(key));
+        keys.len()
+    }
+
+    pub(super) fn remove_without_revision(&mut self, key: &Key) {
+        let row = self.rows.remove(key.as_bytes());
+        self.attach(key, row.as_deref(), None);
+    }
+
     /// Moves a key from the lease of its old row to that of its new one.
     pub(super) fn attach(&mut self, key: &Key, before: Option<&EtcdKeyRow>, after: Option<&EtcdKeyRow>) {
         let [before, after] = [before, after].map(|row| row.map(|row| row.lease).filter(|lease| *lease != 0));

@@ -148,10 +148,10 @@ rules! {
     names_revoked_hosts since 13;
     /// Before, no prefix had a quota, so a backup says nothing about them.
     has_prefix_quotas since 13;
-    /// Before, a restore forgot the erasures that its backup lacked.
-    restore_keeps_erasures since 13;
     /// Before, a revocation of the mesh's roots left no trace.
     counts_root_revocations since 13;
+    /// Before, a restore forgot the erasures that its backup lacked.
+    restore_keeps_erasures since 13;
 }
 
 impl Semantics {

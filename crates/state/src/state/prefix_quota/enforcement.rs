@@ -3,8 +3,8 @@
 //! The rule is that of the cluster's quota (`capacity.rs`): once the quota is reached, a command that counts against it
 //! is executed, and undone if it has added data. Two things differ, because a prefix must not take the room of others:
 //!
-//! - Locks, semaphores, the runs of jobs and replicas have only a reserve above the quota. After that, only the locks
-//!   whose keys exist go on.
+//! - Locks, semaphores, the runs of jobs, drafts of deletions and replicas have only a reserve above the quota. After
+//!   that, only the locks whose keys exist go on, and the queues of etcd's locks.
 //! - A large command is refused before the quota is reached, if it would end far above it.
 //!
 //! Deletions and restores always pass, as does all that the servers do by themselves, such as handing a lock over.
@@ -14,8 +14,8 @@ use bytes::Bytes;
 
 use super::{KeySpace, PrefixQuota, ScopedQuota};
 use crate::limits::PREFIX_OVERSHOOT;
-use crate::state::etcd::{EtcdChange, EtcdOp};
-use crate::state::folder::{FolderChange, KeyEdit, KeyWrite};
+use crate::state::etcd::{EtcdChange, EtcdKeySpace, EtcdOp, PutOp};
+use crate::state::folder::{FolderChange, FolderCommit, KeyEdit, KeyWrite};
 use crate::state::migration::{MigrationAction, MigrationChange, MigrationProtocol};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::replica::{ReplicaChange, ReplicaRecord, ReplicaUpdate, ReplicatedDataset};
@@ -33,12 +33,22 @@ const SHORT_LOCK_VALUE: usize = 128;
 /// The longest message with which a deletion passes every quota. Under a rule, its version keeps that message.
 const SHORT_MESSAGE: usize = 256;
 
-/// What a write adds. A command that adds both under a prefix is treated as the first.
+/// An update that makes a value of etcd longer by no more than this has the reserve. The locks of Kubernetes are plain keys,
+/// whose length varies from one renewal to the next, and it marks an object before it deletes it.
+const SMALL_ETCD_GROWTH: usize = 256;
+
+/// The room above the reserve for [`AdditionKind::Contender`]. One command cannot overshoot the reserve by that much.
+const CONTENDER_RESERVE: u64 = 2 * PREFIX_OVERSHOOT;
+
+/// What a write adds. A command that adds several kinds under a prefix is treated as the first of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum AdditionKind {
     Data,
     /// What the cluster's quota lets pass, such as a lock. It may use the reserve.
     Reserved,
+    /// The key with which a lease queues for a lock of etcd. It has room above the reserve, because any leased key that is
+    /// created only if it is missing looks like a lock, and can use that reserve up.
+    Contender,
 }
 
 impl AdditionKind {
@@ -46,9 +56,22 @@ impl AdditionKind {
         if counts_against_quota { AdditionKind::Data } else { AdditionKind::Reserved }
     }
 
+    fn of_etcd_put(etcd: &EtcdKeySpace, put: &PutOp, is_claim: bool) -> AdditionKind {
+        if put.is_of_lock(etcd, is_claim) {
+            return if put.is_of_queue() { AdditionKind::Contender } else { AdditionKind::Reserved };
+        }
+        let size = put.value.as_ref().map_or(0, Bytes::len);
+        let is_small_update = etcd.get(&put.key).is_some_and(|old| size <= old.value.len() + SMALL_ETCD_GROWTH);
+        AdditionKind::data_if(!is_small_update)
+    }
+
     /// The usage from which on such a write is refused.
     fn threshold(self, quota: PrefixQuota) -> u64 {
-        if self == AdditionKind::Data { quota.limit } else { quota.ceiling }
+        match self {
+            AdditionKind::Data => quota.limit,
+            AdditionKind::Reserved => quota.ceiling,
+            AdditionKind::Contender => quota.ceiling.saturating_add(CONTENDER_RESERVE),
+        }
     }
 }
 
@@ -166,6 +189,7 @@ impl<'a> CommandAdditions<'a> {
                     self.add_verb(key, verb, false, AdditionKind::data_if(state.operation_counts(operation)));
                 }
             }),
+            Command::Folder(change) if let FolderChange::Commit(commit) = &**change => self.add_commit(commit),
             Command::Folder(change) if state.folder_may_grow(change) => self.add_folder(change),
             Command::Etcd(change) => self.add_etcd(change),
             Command::ZooKeeper(change) if let ZooKeeperChange::Import(import) = &**change => {
@@ -223,6 +247,22 @@ impl<'a> CommandAdditions<'a> {
         self.add_key(key, value.map_or(0, Bytes::len), kind);
     }
 
+    fn add_commit(&mut self, commit: &FolderCommit) {
+        let state = self.state;
+        let edits = || state.staged_edits(commit).chain(&commit.edits);
+        // A draft that only deletes has the reserve, because a folder that requires review needs one to free space.
+        let kind = AdditionKind::data_if(edits().any(|edit| edit.value.is_some()));
+        let is_draft = commit.draft.is_some();
+        self.is_indirect = is_draft || kind == AdditionKind::Data;
+        if is_draft {
+            self.add_key(&commit.prefix, 0, kind);
+        }
+        // A draft also stores its deletions.
+        for edit in edits().filter(|edit| is_draft || edit.value.is_some()) {
+            self.add_key(&edit.key, 0, kind);
+        }
+    }
+
     fn add_folder(&mut self, change: &FolderChange) {
         let state = self.state;
         self.is_indirect = true;
@@ -230,18 +270,6 @@ impl<'a> CommandAdditions<'a> {
             // The keys below get their first versions.
             FolderChange::SetRule { prefix, .. } | FolderChange::SetExtendedRule { prefix, .. } => {
                 self.add_tree(prefix, AdditionKind::Data);
-            }
-            FolderChange::Commit(commit) => {
-                // A draft also stores its deletions.
-                let is_draft = commit.draft.is_some();
-                if is_draft {
-                    self.add_key(&commit.prefix, 0, AdditionKind::Data);
-                }
-                for edit in state.staged_edits(commit).chain(&commit.edits) {
-                    if is_draft || edit.value.is_some() {
-                        self.add_key(&edit.key, 0, AdditionKind::Data);
-                    }
-                }
             }
             _ => {
                 for edit in published_edits(state, change).filter(|edit| edit.value.is_some()) {
@@ -257,7 +285,7 @@ impl<'a> CommandAdditions<'a> {
                 let is_claim = txn.is_claim();
                 for operation in txn.operations() {
                     if let EtcdOp::Put(put) = operation {
-                        let kind = AdditionKind::data_if(!put.is_of_lock(is_claim));
+                        let kind = AdditionKind::of_etcd_put(&self.state.etcd, put, is_claim);
                         self.add(KeySpace::Etcd, put.key.as_bytes(), put.value.as_ref().map_or(0, Bytes::len), kind);
                     }
                 }

@@ -1,6 +1,8 @@
 //! The quotas of prefixes, where a script would be too long: etcd and ZooKeeper, the reserve, large commands, and the
 //! usage against a recount.
 
+pub(super) mod token_share;
+
 use std::time::Duration;
 
 use proptest::collection::vec;
@@ -177,6 +179,20 @@ fn neither_a_lock_nor_a_deletion_piles_up_versions_beyond_the_reserve() {
 }
 
 #[test]
+fn drafts_that_only_delete_stop_at_the_end_of_the_reserve() {
+    let mut state = with_quota(KeySpace::Consul, "a/", 1);
+    must(&mut state, set("a/k", "v"));
+    let draft = |prefix: &str, name: usize| {
+        let deletion = KeyEdit { key: format!("{prefix}{}", "k".repeat(4 * KIB)).as_str().into(), value: None };
+        Command::from(FolderChange::Commit(commit(prefix, vec![deletion], Some(&name.to_string()))))
+    };
+    flood(&mut state, |number| draft("a/", number));
+    assert_within_reserve(&state, KeySpace::Consul, "a/");
+    must(&mut state, draft("b/", 0));
+    must(&mut state, FolderChange::Commit(commit("a/", vec![KeyEdit { key: "a/k".into(), value: None }], None)).into());
+}
+
+#[test]
 fn a_quota_far_below_the_usage_leaves_locks_their_reserve() {
     let mut state = empty();
     let one = session(&mut state, 1);
@@ -228,16 +244,21 @@ fn a_large_command_cannot_end_far_above_the_quota() {
 fn etcd_refuses_puts_and_gives_the_keys_of_locks_the_reserve() {
     let mut state = with_quota(KeySpace::Etcd, "/a/", 1);
     must(&mut state, Command::Etcd(EtcdChange::Grant { lease: 0x1f, ttl: 9 }.into()));
+    must(&mut state, Command::Etcd(EtcdChange::Grant { lease: 0x2f, ttl: 3_600 }.into()));
     let claim = |key: &str, size| etcd_put(key, size, 0x1f, Some(CompareTarget::Created(0)));
     for (command, is_expected_to_fail) in [
         (etcd_put("/a/k", 9, 0, None), false),
         (etcd_put("/a/l", 9, 0, None), true),
-        (etcd_put("/a/k", 10, 0, None), true),
+        // As Kubernetes renews a lock.
+        (etcd_put("/a/k", 10, 0, None), false),
+        (etcd_put("/a/k", 10 + 257, 0, None), true),
         (etcd_put("/a/k", 9, 0, None), false),
         (etcd_put("/b/k", 9, 0, None), false),
         (set("/a/k", "of Consul"), false),
         // As Kubernetes writes an event.
-        (etcd_put("/a/event", 9, 0x1f, Some(CompareTarget::Modified(0))), true),
+        (etcd_put("/a/event", 9, 0x2f, Some(CompareTarget::Modified(0))), true),
+        // As Patroni registers a member.
+        (etcd_put("/a/member", 9, 0x1f, None), false),
         (etcd_put("/a/unleased", 9, 0, Some(CompareTarget::Created(0))), true),
         (claim("/a/large", LOCK_VALUE_ABOVE_QUOTA + 1), true),
         (claim("/a/leader", 9), false),
@@ -247,6 +268,11 @@ fn etcd_refuses_puts_and_gives_the_keys_of_locks_the_reserve() {
     }
     flood(&mut state, |number| claim(&format!("/a/{number}"), LOCK_VALUE_ABOVE_QUOTA));
     assert_within_reserve(&state, KeySpace::Etcd, "/a/");
+    // Keys that are created if they are missing have used up the reserve, but leases can still queue for locks.
+    assert!(!is_refused(&mut state, claim("/a/election/1f", 9)));
+    flood(&mut state, |number| claim(&format!("/a/{number}/1f"), LOCK_VALUE_ABOVE_QUOTA));
+    let bytes = state.prefix_usage(KeySpace::Etcd, b"/a/").bytes;
+    assert!(bytes < MIN_PREFIX_RESERVE + (2 * MIB + 64 * KIB) as u64, "{bytes}");
     must(&mut state, Command::Etcd(EtcdChange::Revoke(0x1f).into()));
     assert_eq!(state.prefix_usage(KeySpace::Etcd, b"/a/").keys, 1);
 }
