@@ -28,11 +28,15 @@ pub struct OpenedBackup {
 
 impl OpenedBackup {
     pub fn of(backup: &[u8]) -> OpenedBackup {
+        OpenedBackup::with(backup, &[])
+    }
+
+    pub fn with(backup: &[u8], flags: &[&str]) -> OpenedBackup {
         let (files, home) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let [file, output] = ["backup", "output"].map(|name| files.path().join(name));
         fs::write(&file, backup).unwrap();
         let mut command = Command::new(program());
-        command.args(["snapshot", "open", "-format=json"]).arg(&file).stdout(File::create(&output).unwrap());
+        command.args(["snapshot", "open", "-format=json"]).args(flags).arg(&file).stdout(File::create(&output).unwrap());
         command.current_dir(&home).env("HOME", home.path()).env("TMPDIR", home.path());
         // An agent or a client would fail with these.
         command.envs(["QUORATE_JOIN_TOKEN", "QUORATE_CONTEXT", "CONSUL_HTTP_TOKEN_FILE"].map(|name| (name, "wrong")));
@@ -85,7 +89,11 @@ fn nothing_expires_nobody_is_dialed_and_no_write_is_taken() {
     });
     drop(source);
 
-    let mut opened = OpenedBackup::of(&backup);
+    let for_copying = OpenedBackup::of(&backup);
+    let found = for_copying.call_etcd(&for_copying.token, "kv/range", range.clone()).json();
+    assert!(found["header"].is_object() && found["kvs"].is_null(), "{found}");
+
+    let mut opened = OpenedBackup::with(&backup, &["-ephemeral"]);
     let (client, token) = (&opened.client, &opened.token);
     let set = json!([{"KV": {"Verb": "set", "Key": "lock"}}]).to_string();
     let probe = json!({"Name": "probe", "TCP": address, "Interval": "1s"}).to_string();

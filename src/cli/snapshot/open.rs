@@ -17,8 +17,8 @@ use crate::world::real::Signals;
 
 /// Serves a backup read-only, in the protocols of Consul, etcd and ZooKeeper
 ///
-/// The command prints three addresses and a token, and runs until it is stopped. It shows the data as it was, with
-/// sessions, locks, leases and ephemeral nodes, and lets nothing expire. The file can also be a Consul snapshot.
+/// The command prints three addresses and a token, and runs until it is stopped. It shows the data as it was, and
+/// lets nothing expire. The file can also be a Consul snapshot.
 ///
 /// This is the safe way to try a backup. The process reads no configuration, contacts nobody, and keeps everything in
 /// memory. It listens on random loopback ports, refuses every write, and accepts only the token that it prints.
@@ -28,6 +28,9 @@ use crate::world::real::Signals;
     quorate snapshot open -identity=key.txt backup.snap.age\n  \
     quorate snapshot open -format=json backup.snap")]
 pub struct SnapshotOpenArgs {
+    /// Also show etcd's leased keys and ephemeral znodes. Do not copy them: they would stay for ever, and block their locks
+    #[arg(long)]
+    ephemeral: bool,
     #[command(flatten)]
     source: BackupFileArgs,
 }
@@ -44,9 +47,13 @@ struct OpenedBackup {
 }
 
 pub async fn run(cx: &mut CliContext, open: SnapshotOpenArgs) -> anyhow::Result<ExitCode> {
-    let backup = open.source.load(cx).await?;
+    let mut backup = open.source.load(cx).await?;
     if let Some(report) = &backup.report {
         write!(cx.err, "{report}")?;
+    }
+    let left_out = if open.ephemeral { 0 } else { backup.archive.state.remove_ephemeral_keys() };
+    if left_out > 0 {
+        writeln!(cx.err, "Leased keys and ephemeral znodes are left out: {left_out}. -ephemeral shows them.")?;
     }
     let (revision, token) = (backup.archive.meta.quorate.revision, cx.world.entropy.uuid().to_string());
     // Before the addresses are printed, because a script may stop the command right afterwards.

@@ -28,7 +28,14 @@ fn the_token_reads_every_node_and_no_session_of_the_backup_ends() {
         is_created && owner.read(opcode::EXISTS, "/ephemeral", false).is_ok()
     });
 
-    let opened = OpenedBackup::of(&backup);
+    let for_copying = OpenedBackup::of(&backup);
+    server.port = for_copying.zookeeper;
+    let mut copier = server.open();
+    copier.log_in(&format!("quorate:{}", for_copying.token)).unwrap();
+    let found = ["/private", "/ephemeral"].map(|path| copier.read(opcode::GET_DATA, path, false));
+    assert_eq!(found, [Ok(()), Err(ZooKeeperErrorCode::NoNode as i32)]);
+
+    let opened = OpenedBackup::with(&backup, &["-ephemeral"]);
     server.port = opened.zookeeper;
     assert_eq!(server.connect(0, &hello).unwrap().hello.timeout, 0, "its owner could close a resumed session");
     let mut stranger = server.open();

@@ -1,6 +1,6 @@
 //! The state of a backup that a server shows read-only, and the few commands that such a server still needs.
 //!
-//! Unlike a restore, this drops and renews nothing: sessions, locks, leases, ephemeral nodes and indexes stay as they were.
+//! Unlike a restore, this drops and renews nothing: sessions, locks, leases and indexes stay as they were.
 
 use std::sync::Arc;
 
@@ -11,6 +11,12 @@ use super::zookeeper::{ZnodeWriteRequest, ZooKeeperChange};
 use super::{AclMode, Command, Key, STATE_FORMAT, State};
 
 impl State {
+    /// Removes etcd's leased keys and ZooKeeper's ephemeral nodes from the state of a backup, and returns their number. Tools
+    /// that copy keys would store them for ever, and so block the locks that they stand for.
+    pub fn remove_ephemeral_keys(&mut self) -> usize {
+        self.etcd.remove_leased_keys() + Arc::make_mut(&mut self.zookeeper).remove_ephemerals(self.log_time)
+    }
+
     /// Prepares the state of a backup for a read-only server. Only the tokens of `initial_acl`, which is an
     /// [`AclChange::Initialize`], are accepted from then on. The result must never be stored or restored.
     pub fn into_read_only(mut self, initial_acl: AclChange) -> State {

@@ -261,11 +261,24 @@ impl ZooKeeperTree {
         // No new session opens while a client may still rely on one of either state.
         let closed_until = at.now
             + current.reliance(at.current.log_time, semantics).max(backup.reliance(at.backup.log_time, semantics));
+        self.load_without_ephemerals(ZnodeTreeHeader { zxid, closed_until }, at.now);
+    }
+
+    /// Removes all ephemeral nodes without a new zxid, and returns their number.
+    pub(super) fn remove_ephemerals(&mut self, now: LogTime) -> usize {
+        let count = self.nodes.ephemeral.len();
+        if count > 0 {
+            self.load_without_ephemerals(self.head(), now);
+        }
+        count
+    }
+
+    fn load_without_ephemerals(&mut self, head: ZnodeTreeHeader, now: LogTime) {
         let ephemeral = Vec::from_iter(self.nodes.ephemeral.iter().map(|(_, key)| path::of(key)));
-        // The writer starts one below, so that the removal gets the zxid of the restore.
-        ZnodeWriter::new(&mut self.nodes, &mut self.events, zxid - 1, at.now)
+        // The writer starts one below, so that the removal gets the zxid of the head.
+        ZnodeWriter::new(&mut self.nodes, &mut self.events, head.zxid.saturating_sub(1), now)
             .remove_all(ephemeral.iter().map(String::as_str));
-        self.load_head(ZnodeTreeHeader { zxid, closed_until });
+        self.load_head(head);
     }
 
     fn load_head(&mut self, head: ZnodeTreeHeader) {
