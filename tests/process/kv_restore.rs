@@ -240,3 +240,21 @@ fn a_key_loses_the_expiry_that_it_has_got_since_the_backup() {
     root.must("PUT", "/v1/folder/draft/reviewed/?name=back", "");
     assert_eq!(expiring(), json!(["app/meant"]));
 }
+
+#[test]
+fn a_key_comes_back_above_a_newer_one_unless_a_rule_makes_them_files() {
+    let setup = Setup::new();
+    let root = &setup.root;
+    root.put("/v1/folder/rule/files/", json!({"Versions": 5}));
+    for key in ["plain/state", "files/state"] {
+        root.put(&format!("/v1/kv/{key}"), "saved");
+    }
+    let backup = setup.save();
+    for key in ["plain/state", "files/state"] {
+        setup.delete(key);
+        root.put(&format!("/v1/kv/{key}/staging"), "newer");
+    }
+    refuses(root, &format!("kv restore {backup} files/"), "cannot both be files");
+    root.must_run(&format!("kv restore {backup} plain/"));
+    assert_eq!(root.get("/v1/kv/plain/?keys"), json!(["plain/state", "plain/state/staging"]));
+}

@@ -139,12 +139,14 @@ pub async fn run(cx: &mut CliContext, restore: KvRestoreArgs) -> anyhow::Result<
         new.remove(name);
     }
 
-    let mut staying = Vec::from_iter(now.locks(&prefix));
-    if !prune {
-        staying.extend(old.keys().map(String::as_str));
+    // Without a rule, the keys need not be files.
+    if state.rules().of(prefix.as_bytes()).is_some() {
+        let mut staying = Vec::from_iter(now.locks(&prefix));
+        if !prune {
+            staying.extend(old.keys().map(String::as_str));
+        }
+        check_collisions(&prefix, staying.into_iter(), &old, &new, "use -prune without -only")?;
     }
-    let cure = if only.is_empty() { "use -prune" } else { "name it with -only, too" };
-    check_collisions(&prefix, staying.into_iter(), &old, &new, cure)?;
     old.retain(|name, _| is_named(name));
     let mut changes = FolderDiff::with_expiries(&prefix, &old, &new, &expiring);
     let kept = if prune { 0 } else { changes.drop_deletions() };
