@@ -255,3 +255,13 @@ fn only_the_leader_has_the_series_and_its_successor_takes_over() {
         }
     }
 }
+
+#[test]
+fn the_spellings_of_a_service_have_one_series() {
+    let (_cluster, root) = start(&[]);
+    register(&root, "a", "Redis", "critical");
+    register(&root, "b", "redis", "passing");
+    let mut counts = nonzero(&root, "service_instances{service_name=");
+    counts.retain(|line| line.contains("edis"));
+    assert_eq!(counts, [r#""redis",status="passing"} 1"#, r#""redis",status="critical"} 1"#]);
+}

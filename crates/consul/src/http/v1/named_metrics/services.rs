@@ -15,7 +15,9 @@ use crate::telemetry::metrics::MetricValue::Gauge;
 pub(super) type ServiceSelection = SeriesSelection<Health>;
 
 #[derive(Default)]
-struct ServiceTally {
+struct ServiceTally<'a> {
+    /// The catalog ignores the case of names. This is the last spelling in the order of bytes, which prefers lower case.
+    name: &'a str,
     instances: Health,
     /// Whether the token may not read one of them. Counting only the others could show a working service as down.
     is_hidden: bool,
@@ -24,15 +26,16 @@ struct ServiceTally {
 pub(super) fn select(view: &ScrapeView) -> ServiceSelection {
     let catalog = view.state.catalog();
     let mut visible = view.authorizer.as_ref().map(RowAuthorizer::new);
-    let mut tallies: BTreeMap<&str, ServiceTally> = BTreeMap::new();
+    let mut tallies: BTreeMap<String, ServiceTally<'_>> = BTreeMap::new();
     for (row, condition) in health::conditions(catalog, catalog.all_services()) {
-        let tally = tallies.entry(&row.service.name).or_default();
+        let tally = tallies.entry(row.service.name.to_ascii_lowercase()).or_default();
+        tally.name = tally.name.max(&row.service.name);
         health::count(&mut tally.instances, condition);
         tally.is_hidden |= !visible.as_mut().is_some_and(|visible| visible.instance(row));
     }
 
     let mut selection = SeriesSelection::new(MAX_SERVICES_IN_METRICS);
-    for (name, ServiceTally { instances, is_hidden }) in tallies {
+    for ServiceTally { name, instances, is_hidden } in tallies.into_values() {
         let is_visible = !is_hidden || view.has_rule_for(name.as_bytes());
         selection.offer(name.as_bytes(), is_visible, urgency(&instances), instances);
     }
