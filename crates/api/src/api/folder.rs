@@ -368,6 +368,7 @@ pub struct Removals {
 pub struct Erasure {
     /// The erasure counts for all keys that begin with it.
     pub prefix: String,
+    /// The revision that has erased them.
     pub revision: u64,
 }
 
