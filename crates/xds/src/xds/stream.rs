@@ -181,8 +181,11 @@ impl OpenStream {
 
     /// Waits until there is something to send. An error ends the stream.
     async fn next_responses(&mut self) -> Result<Vec<PlannedResponse>, StreamStatus> {
+        let mut has_changes = false;
         loop {
-            if let Some(snapshot) = self.authorized_snapshot().await? {
+            if (has_changes || !self.subscriptions.is_idle())
+                && let Some(snapshot) = self.authorized_snapshot().await?
+            {
                 let now = self.service.context.world.clock.now();
                 let responses = self.subscriptions.plan(&snapshot, now);
                 if !responses.is_empty() {
@@ -194,7 +197,7 @@ impl OpenStream {
                     return Err(StreamStatus::new(GrpcCode::Unavailable, format!("a resource is not known: {cause}")));
                 }
             }
-            self.wait().await?;
+            has_changes = self.wait().await?;
         }
     }
 
@@ -222,8 +225,8 @@ impl OpenStream {
         Ok(Some(snapshot))
     }
 
-    /// Waits for a request, a change or a deadline.
-    async fn wait(&mut self) -> Result<(), StreamStatus> {
+    /// Waits for a request, a change or a deadline. Returns whether it was a change.
+    async fn wait(&mut self) -> Result<bool, StreamStatus> {
         let world = &self.service.context.world;
         let due = self.subscriptions.next_due().into_iter().chain(self.subscriptions.silence_deadline()).min();
         let timer = OptionFuture::from(due.map(|due| world.sleep(due.since(world.clock.now()))));
@@ -233,11 +236,12 @@ impl OpenStream {
             () = stopped(&mut self.stopping) => return Err(stopping()),
             Some(status) = guard => return Err(status),
             request = self.requests.next() => request,
-            () = self.cache.changed() => return Ok(()),
-            Some(()) = timer => return Ok(()),
+            () = self.cache.changed() => return Ok(true),
+            Some(()) = timer => return Ok(false),
         };
         let closed = || StreamStatus::new(GrpcCode::Unavailable, "the client has closed its side of the stream");
-        Ok(self.receive(*request.ok_or_else(closed)??)?)
+        self.receive(*request.ok_or_else(closed)??)?;
+        Ok(false)
     }
 
     fn receive(&mut self, request: DiscoveryRequest) -> Result<(), Error> {

@@ -31,6 +31,8 @@ pub(super) type Snapshot = BTreeMap<ResourceType, BTreeMap<String, CacheValue>>;
 pub(super) struct Subscriptions {
     is_sidecar: bool,
     types: BTreeMap<ResourceType, Subscription>,
+    /// Whether the last plan has covered all that the client asks for.
+    is_planned: bool,
     /// The number of responses so far.
     version: u64,
     /// When the first request came, until the client answers a response. Any request before that answer may have waited
@@ -67,7 +69,7 @@ pub(super) struct PlannedResponse {
 
 impl Subscriptions {
     pub fn new(is_sidecar: bool, asked_at: Instant) -> Subscriptions {
-        Subscriptions { is_sidecar, types: BTreeMap::new(), version: 0, asked_at: Some(asked_at) }
+        Subscriptions { is_sidecar, types: BTreeMap::new(), is_planned: false, version: 0, asked_at: Some(asked_at) }
     }
 
     /// Takes in a request. One for an unknown type gets no response.
@@ -95,6 +97,7 @@ impl Subscriptions {
             subscription.rejected = rejected.or(lasting);
         }
         let mut names = BTreeSet::from_iter(request.resource_names);
+        self.is_planned &= !subscription.is_wildcard && !names.is_empty() && names == subscription.names;
         subscription.has_named |= !names.is_empty();
         subscription.is_wildcard = (names.remove("*") || !subscription.has_named) && kind.is_complete();
         if subscription.is_wildcard {
@@ -134,12 +137,19 @@ impl Subscriptions {
         snapshot
     }
 
+    /// Whether only a changed resource can lead to a response. That spares a gRPC client's stream two of the three plans
+    /// for each update: the one after sending it, and the one after its acknowledgement.
+    pub fn is_idle(&self) -> bool {
+        self.is_planned && !self.is_sidecar && self.next_due().is_none() && self.silence_deadline().is_none()
+    }
+
     /// The responses to send now, in their order.
     ///
     /// A sidecar gets new clusters and their endpoints before the listeners and routes that name them, and loses old
     /// clusters after those. A gRPC client asks for each cluster that a route names, so it gets an [`announcement`].
     pub fn plan(&mut self, snapshot: &Snapshot, now: Instant) -> Vec<PlannedResponse> {
         use ResourceType::{Cluster, Endpoints, Listener, Routes};
+        self.is_planned = true;
         self.types.values_mut().for_each(|subscription| subscription.retry_withheld(now));
         let mut responses = Vec::new();
         for kind in ResourceType::ALL {

@@ -60,6 +60,10 @@ impl TestStream {
     /// Returns the responses, as every step does.
     fn set(&mut self, changes: &[(ResourceType, &'static str)]) -> Vec<String> {
         self.resources.extend(changes.iter().copied());
+        // A real stream makes no plan then.
+        if changes.is_empty() && self.subscriptions.is_idle() {
+            return Vec::new();
+        }
         let snapshot = self.subscriptions.snapshot(&mut |key| self.lookup(key));
         let mut responses = Vec::new();
         for PlannedResponse { kind, version, resources } in self.subscriptions.plan(&snapshot, self.now) {
@@ -247,4 +251,22 @@ fn a_grpc_client_has_a_new_cluster_before_its_routes_lead_there() {
     stream.now = due;
     assert_eq!(stream.follow_routes(&["d"], &["a"]), [listener_to(&["d"])]);
     assert_eq!(stream.subscriptions.next_due(), None);
+}
+
+#[test]
+fn an_acknowledgement_needs_a_plan_only_if_an_update_waits_for_it() {
+    let mut stream = TestStream::new(false, &[(Endpoints, "a1 b1")]);
+    assert_eq!(stream.ack(Endpoints, "a"), ["Endpoints a1"]);
+    assert!(stream.subscriptions.is_idle());
+    assert!(stream.set(&[(Endpoints, "a2 b1")]).is_empty());
+    assert_eq!(stream.ack(Endpoints, "a"), ["Endpoints a2"]);
+
+    stream.subscriptions.receive(DiscoveryRequest {
+        type_url: Endpoints.type_url().into(),
+        resource_names: vec!["a".into()],
+        response_nonce: stream.nonces[&Endpoints].to_string(),
+        ..DiscoveryRequest::default()
+    });
+    assert!(stream.subscriptions.is_idle());
+    assert_eq!(stream.ack(Endpoints, "a b"), ["Endpoints b1"]);
 }
