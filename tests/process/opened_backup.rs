@@ -36,7 +36,11 @@ impl OpenedBackup {
         let [file, output] = ["backup", "output"].map(|name| files.path().join(name));
         fs::write(&file, backup).unwrap();
         let mut command = Command::new(program());
-        command.args(["snapshot", "open", "-format=json"]).args(flags).arg(&file).stdout(File::create(&output).unwrap());
+        command
+            .args(["snapshot", "open", "-format=json"])
+            .args(flags)
+            .arg(&file)
+            .stdout(File::create(&output).unwrap());
         command.current_dir(&home).env("HOME", home.path()).env("TMPDIR", home.path());
         // An agent or a client would fail with these.
         command.envs(["QUORATE_JOIN_TOKEN", "QUORATE_CONTEXT", "CONSUL_HTTP_TOKEN_FILE"].map(|name| (name, "wrong")));

@@ -63,7 +63,9 @@ fn a_token_at_its_share_gets_no_new_session_or_lease_and_doctor_names_it() {
     let (shop, session) = (root.with(&token.secret), json!({"Name": "n".repeat(500)}).to_string());
     let first = shop.put("/v1/session/create", &session)["ID"].as_str().unwrap().to_owned();
     let flood = (0..2_000).map(|_| shop.send("PUT", "/v1/session/create", &session)).find(|it| it.status != 200);
-    for refused in [flood.expect("nothing stops the flood"), shop.send("PUT", "/v1/lock/shop/lock?ttl=15s&candidate=", "")] {
+    for refused in
+        [flood.expect("nothing stops the flood"), shop.send("PUT", "/v1/lock/shop/lock?ttl=15s&candidate=", "")]
+    {
         assert!(refused.status == 500 && refused.text().contains("one token's share"), "{}", refused.text());
     }
     let lease = request(etcd.port, "POST", "/v3/lease/grant", &[("Authorization", &token.secret)], br#"{"TTL": 60}"#);
