@@ -325,6 +325,18 @@ pub const PREFIX_RESERVE_DIVISOR: u64 = 8;
 pub const MIN_PREFIX_RESERVE: u64 = 4 * MIB as u64;
 /// User-facing: How far above its quota a transaction, a push or a batch of an import may leave a prefix.
 pub const PREFIX_OVERSHOOT: u64 = MIB as u64;
+/// User-facing: A token's share for sessions and leases is the storage quota divided by the first value, and at least the
+/// second value.
+pub const TOKEN_SHARE_DIVISOR: u64 = 10;
+pub const MIN_TOKEN_SHARE: u64 = MIB as u64;
+/// User-facing: In a small cluster, that share is raised to the storage quota divided by the first value, up to the second
+/// value.
+pub const RAISED_TOKEN_SHARE_DIVISOR: u64 = 4;
+pub const RAISED_TOKEN_SHARE: u64 = 128 * MIB as u64;
+/// User-facing: When the queues of locks are full, the first value is the number of further places. They are for the tokens
+/// whose sessions and leases take at most the second value.
+pub const SPARE_WAITERS: usize = 20_000;
+pub const MODEST_TOKEN_BYTES: u64 = 4 * MIB as u64;
 /// User-facing: The largest value that a campaign can publish. Each waiting candidate keeps its own in memory.
 pub const MAX_CAMPAIGN_VALUE: usize = KIB;
 

@@ -20,7 +20,7 @@ use super::refusal::{Refusal, Result};
 use super::table::{self, Table, TableRow};
 use super::{CommandExecution, CommandReply, Key, LogTime, State, WatchSubject};
 use crate::codec::stored;
-use crate::limits::{MAX_LOCK_WAIT, MAX_WAITERS};
+use crate::limits::MAX_LOCK_WAIT;
 
 /// Lock waits that one log entry ends, and locks that it grants to the next waiter.
 const DUE_WAITERS: usize = 256;
@@ -193,7 +193,7 @@ impl State {
         // A newcomer's position is this command's revision, so the queue is in the order of the log.
         let position = match self.queues.position_of(lock, session) {
             Some(position) => position,
-            None if self.queues.len() >= MAX_WAITERS => {
+            None if self.queues.len() >= self.max_waiters_for(session) => {
                 return Err(Refusal::TooManyWaiters);
             }
             None => self.check_name_fits(&self.queues.rows, lock).map(|()| step.revision)?,

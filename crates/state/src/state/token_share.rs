@@ -25,14 +25,10 @@ use super::refusal::{Refusal, Result};
 use super::table::{KeySelection, Table, TableRow, id};
 use super::{Command, CommandExecution, CommandReply, Key, SessionStatus, State, TouchedRow, WatchSubject};
 use crate::codec::stored;
-use crate::limits::MIB;
-
-/// A token's share is the storage quota divided by the first value, and at least the second value.
-const TOKEN_SHARE_DIVISOR: u64 = 10;
-pub(super) const MIN_TOKEN_SHARE: u64 = MIB as u64;
-/// In a small cluster, it is raised to the storage quota divided by the first value, up to the second value.
-const RAISED_TOKEN_SHARE_DIVISOR: u64 = 4;
-const RAISED_TOKEN_SHARE: u64 = 128 * MIB as u64;
+use crate::limits::{
+    MAX_WAITERS, MIN_TOKEN_SHARE, MODEST_TOKEN_BYTES, RAISED_TOKEN_SHARE, RAISED_TOKEN_SHARE_DIVISOR, SPARE_WAITERS,
+    TOKEN_SHARE_DIVISOR,
+};
 
 /// What a charge adds for its own row: the overhead, the longer kind of key, and the fields.
 const CHARGE_FOOTPRINT: u64 = row_overhead(id::CHARGES) + 64;
@@ -169,6 +165,16 @@ impl State {
     /// The bytes that each user, and each [principal](super::AclTables::principal) of tokens, has of its share.
     pub fn charged_bytes(&self) -> impl Iterator<Item = (Uuid, u64)> {
         self.charges.totals.iter().map(|(principal, bytes)| (*principal, *bytes))
+    }
+
+    /// How many waiters the queues of all locks may have if this session is to join them. A share has room for enough
+    /// candidates to fill the queues, so spare places are kept for the tokens that have few sessions.
+    pub(super) fn max_waiters_for(&self, session: Uuid) -> usize {
+        let charge = self.charges.rows.get(ChargedItem::Session(session).key().as_bytes());
+        match charge.and_then(|charge| self.charges.totals.get(&charge.principal)) {
+            Some(bytes) if *bytes <= MODEST_TOKEN_BYTES => MAX_WAITERS + SPARE_WAITERS,
+            _ => MAX_WAITERS,
+        }
     }
 
     /// [`State::dispatch_to_table`], which also charges the caller for a new session, campaign or lease.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::codec;
-use crate::limits::{MIB, MIN_SERVER_MEMORY};
+use crate::limits::{MAX_WAITERS, MIB, MIN_SERVER_MEMORY, MIN_TOKEN_SHARE, MODEST_TOKEN_BYTES, SPARE_WAITERS};
 use crate::secret::Secret;
 use crate::state::acl::{AclChange, AclToken, IdentityChange, TokenPrincipal};
 use crate::state::campaign::{Campaign, CampaignTerms};
@@ -11,7 +11,7 @@ use crate::state::etcd::EtcdChange;
 use crate::state::memory_plan::default_quota;
 use crate::state::tests::lifecycle::{empty, must, restored};
 use crate::state::tests::*;
-use crate::state::token_share::{MIN_TOKEN_SHARE, TokenCharge};
+use crate::state::token_share::TokenCharge;
 
 const SHOP: Uuid = Uuid::from_u128(0x5);
 const BANK: Uuid = Uuid::from_u128(0xb);
@@ -101,6 +101,20 @@ fn no_flood_of_rows_without_a_prefix_takes_more_than_the_share_or_stops_another_
         }
         state.charges.assert_consistent(&state);
     }
+}
+
+#[test]
+fn the_spare_places_in_the_queues_are_for_tokens_with_few_sessions() {
+    let mut state = shared_cluster(1_024 * MIB as u64);
+    must(&mut state, create(1));
+    assert!(!is_refused(&mut state, BANK, create(2)));
+    let mut last = 2;
+    while charged(&state, SHOP) <= MODEST_TOKEN_BYTES {
+        last += 1;
+        assert!(!is_refused(&mut state, SHOP, create(last)));
+    }
+    let places = [1, 2, last].map(|number| state.max_waiters_for(id(number)));
+    assert_eq!(places, [MAX_WAITERS, MAX_WAITERS + SPARE_WAITERS, MAX_WAITERS]);
 }
 
 #[test]
