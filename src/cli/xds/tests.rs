@@ -26,6 +26,7 @@ fn agent(plaintext: &'static [&str], tls: &'static [&str]) -> Terminal {
             ("acl/token/self" | "acl/token/a", _) => (403, json!("Permission denied")),
             ("agent/service/web", _) => (200, json!({ "ID": "web", "Service": "web" })),
             ("agent/service/web-proxy", _) => (200, proxy(&json!({ "envoy_stats_tags": ["job=shop"] }))),
+            ("agent/service/templated", _) => (200, proxy(&json!({ "envoy_bootstrap_json_tpl": "{}" }))),
             ("agent/service/traced", _) => (200, proxy(&json!({ "envoy_tracing_json": "{}" }))),
             _ => (404, Value::Null),
         };
@@ -146,12 +147,14 @@ fn what_envoy_would_not_get_is_refused_with_its_name() {
         ("-proxy-id=web-proxy -namespace=team", "-namespace is not supported"),
         ("-proxy-id=web-proxy -envoy-version=1.20.1", "too old"),
         ("-proxy-id=web-proxy -grpc-addr=https://a:8503", "-grpc-ca-file"),
-        ("-proxy-id=traced", "envoy_tracing_json is not supported"),
+        ("-proxy-id=templated", "envoy_bootstrap_json_tpl"),
         ("-proxy-id=web", "use -sidecar-for"),
         ("-proxy-id=late", "register it first"),
         ("-stale", "-sidecar-for or -proxy-id"),
     ] {
         assert_refused(&mut plain_agent(), &format!("connect envoy -bootstrap {flags}"), reason);
     }
-    printed(&mut plain_agent(), "connect envoy -bootstrap -proxy-id=traced -no-central-config");
+    let (_, warning) = printed(&mut plain_agent(), "connect envoy -bootstrap -proxy-id=traced");
+    assert!(warning.contains("envoy_tracing_json"), "{warning}");
+    printed(&mut plain_agent(), "connect envoy -bootstrap -proxy-id=templated -no-central-config");
 }
