@@ -196,13 +196,16 @@ fn flattened(operation: &Value) -> Vec<(&str, &Value)> {
     [(kind, fields)].into_iter().chain(branches().map(parts)).chain(nested).collect()
 }
 
-/// The puts of all branches. In a transaction with comparisons, one with a lease can be the claim of a lock.
-pub(super) fn data_writes(request: &Request) -> Vec<DataWrite> {
+/// The puts of all branches. One with a lease, or of a key that exists, can belong to a lock.
+pub(super) fn data_writes(model: &Model, request: &Request) -> Vec<DataWrite> {
     let operation = operation(request);
     let puts = flattened(&operation).into_iter().filter(|(kind, _)| *kind == "put");
-    let is_txn = request.route == "/v3/kv/txn";
-    puts.map(|(_, put)| DataWrite { name: decoded(&put["key"]), may_be_lock: is_txn && number(&put["lease"]) != 0 })
-        .collect()
+    puts.map(|(_, put)| {
+        let name = decoded(&put["key"]);
+        let may_be_lock = number(&put["lease"]) != 0 || model.tables.etcd_keys.contains_key(&name);
+        DataWrite { name, may_be_lock }
+    })
+    .collect()
 }
 
 /// The name under which the directory of a key is delayed.

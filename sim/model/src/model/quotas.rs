@@ -170,7 +170,7 @@ impl Model {
             ("PUT", route) if route.starts_with("/v1/folder/") => {
                 self.names_written_by_folder(request).into_iter().map(certain).collect()
             }
-            (_, "/v3/kv/put" | "/v3/kv/txn") => etcd::data_writes(request),
+            (_, "/v3/kv/put" | "/v3/kv/txn") => etcd::data_writes(self, request),
             _ => Vec::new(),
         }
     }
