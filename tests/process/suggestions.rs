@@ -82,6 +82,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("snapshot save", "snapshot save backup.snap", "Saved"),
     ("snapshot restore", "snapshot restore backup.snap", "Restored"),
     ("snapshot restore -overwrite", "snapshot restore -overwrite backup.snap", "Restored"),
+    ("snapshot restore -undo-erasures", "snapshot restore -undo-erasures backup.snap", "Restored"),
     (
         "snapshot restore -identity",
         "snapshot restore -identity identity $(quorate snapshot save -recipient $RECIPIENT b.age >log && echo b.age)",
