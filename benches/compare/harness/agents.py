@@ -120,6 +120,9 @@ class Agents(Cluster):
         paths = [f"/v1/kv/app/{key}" for key in keys]
         return self.http(paths, agent, method="PUT", value_bytes=value_bytes, expect="true", clients=clients)
 
+    def write_once(self, server: str, timeout: float) -> None:
+        call("PUT", f"http://{server}:8500/v1/kv/app/probe", time.time(), timeout=timeout)
+
     def reads(self, keys: Sequence[str], agent: str = "") -> Load:
         return self.http([f"/v1/kv/app/{key}?consistent" for key in keys], agent, expect='"Value"')
 

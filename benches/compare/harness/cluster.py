@@ -33,6 +33,8 @@ class Cluster:
         self.servers = [f"{self.network}.{number + 1}" for number in range(size)]
         self.hosts: dict[str, Host] = {}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        # The ID of the group under which a server runs, if it is not ours.
+        self.groups: dict[str, int] = {}
         self.stack = contextlib.ExitStack()
 
     def start(self) -> None:
@@ -46,6 +48,10 @@ class Cluster:
 
     def writes(self, keys: Sequence[str], value_bytes: int) -> Load:
         """Writes at the leader."""
+        raise NotImplementedError
+
+    def write_once(self, server: str, timeout: float) -> None:
+        """One write on a new connection. Raises an OSError unless it is acknowledged."""
         raise NotImplementedError
 
     def creations(self, keys: Sequence[str], value_bytes: int) -> Load:
@@ -89,6 +95,8 @@ class Cluster:
         return self.hosts[address]
 
     def spawn(self, address: str, command: Sequence[str]) -> None:
+        if address in self.groups:
+            command = ["setpriv", f"--regid={self.groups[address]}", "--keep-groups", *command]
         self.processes[address] = self.host(address).start(*command, log="server")
 
     def kill(self, address: str) -> None:

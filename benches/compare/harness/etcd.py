@@ -1,6 +1,7 @@
 """A cluster of etcd, with its default settings."""
 
 import os
+from base64 import b64encode
 from collections.abc import Sequence
 
 from lib.harness import send
@@ -31,6 +32,9 @@ class Etcd(Cluster):
 
     def writes(self, keys: Sequence[str], value_bytes: int) -> Load:
         return Load([f"{self.leader()}:2379"], keys, protocol="etcd", method="PUT", value_bytes=value_bytes)
+
+    def write_once(self, server: str, timeout: float) -> None:
+        send("POST", f"http://{server}:2379/v3/kv/put", {"key": b64encode(b"probe").decode()}, timeout=timeout)
 
     def reads(self, keys: Sequence[str]) -> Load:
         return Load([f"{self.leader()}:2379"], keys, protocol="etcd")

@@ -3,6 +3,7 @@
 import os
 import re
 import socket
+import struct
 from collections.abc import Sequence
 
 from harness.cluster import Cluster
@@ -48,6 +49,15 @@ class ZooKeeper(Cluster):
 
     def writes(self, keys: Sequence[str], value_bytes: int) -> Load:
         return self.load("PUT", keys, value_bytes)
+
+    def write_once(self, server: str, timeout: float) -> None:
+        """Opens a session, which a quorum must store."""
+        # The length, the protocol's version, the last zxid, the timeout, the session, and a password of 16 bytes.
+        request = struct.pack(">iiqiqi16x", 44, 0, 0, 40_000, 0, 16)
+        with socket.create_connection((server, 2181), timeout=timeout) as connection:
+            connection.sendall(request)
+            if not connection.recv(1):
+                raise ConnectionError("the server has closed the connection")
 
     def reads(self, keys: Sequence[str]) -> Load:
         return self.load("SYNC-GET", keys)

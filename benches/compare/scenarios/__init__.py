@@ -39,7 +39,7 @@ SCENARIOS = {
     "production": Scenario(production.run, "three servers and a client agent with ACL, beside Consul", 1.5, 3),
     "switches": Scenario(switches.run, "context switches and system calls for one request", 1, 3, switches.SIZES),
     "distance": Scenario(distance.run, "all four systems with 2 ms between their servers", 1.5, 3, distance.SIZES),
-    "failover": Scenario(failover.run, "the time without a write after `kill -9` of the leader", 1.5, 7),
+    "failover": Scenario(failover.run, "the time without a write after four faults of the leader; needs root and nftables", 1.5, 3),
     "elections": Scenario(
         elections.run,
         "a new leader among clients, and 10,000 candidates, beside etcd and Curator; needs Maven",
