@@ -70,11 +70,11 @@ pub struct AsyncBackupEncoder {
 }
 
 impl AsyncBackupEncoder {
-    /// Makes the first pass over the state. `progress` is called after each step.
-    pub async fn new(world: &World, backup: Box<BackupSource>, progress: impl Fn()) -> Result<AsyncBackupEncoder> {
+    /// Makes the first pass over the state.
+    pub async fn new(world: &World, backup: Box<BackupSource>) -> Result<AsyncBackupEncoder> {
         let max_kept_bytes = (NodeMemory::of(world).bytes() / limits::KEPT_BACKUP_DIVISOR) as usize;
         let sizer = BackupSizer::with_file_size(backup.state, backup.origin, max_kept_bytes);
-        let encoder = first_pass(BlockingStepper::new(world, sizer), progress).await?;
+        let encoder = first_pass(BlockingStepper::new(world, sizer), || {}).await?;
         let size = encoder.size().ok_or_else(|| Error::Bug("a download has no size".into()))?;
         Ok(AsyncBackupEncoder { size, inner: BlockingStepper::new(world, encoder) })
     }

@@ -133,7 +133,7 @@ pub(super) async fn snapshot(
     call.authorize(NEEDS, ConfirmWithLeader::IfPossible).await?;
     let backup = backup.ok_or_else(|| Error::Bug("a backup without a state".into()))?;
     let header = call.service.header(backup.state.etcd().revision());
-    let encoder = Box::pin(AsyncBackupEncoder::new(store.world(), backup, || {})).await?;
+    let encoder = Box::pin(AsyncBackupEncoder::new(store.world(), backup)).await?;
     let size = encoder.size;
     let pieces = with_trailer(backups::send(store.world(), &call.account, encoder, permits, permit), size);
     let message = move |(blob, remaining_bytes)| SnapshotResponse {

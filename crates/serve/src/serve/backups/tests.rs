@@ -36,7 +36,7 @@ fn world() -> (World, Arc<HandClock>) {
 
 fn encoder(world: &World) -> AsyncBackupEncoder {
     let origin = BackupOrigin { cluster: Uuid::from_u128(7), index: 1, term: 1, servers: Vec::new() };
-    AsyncBackupEncoder::new(world, Box::new(BackupSource { state: State::default(), origin }), || {})
+    AsyncBackupEncoder::new(world, Box::new(BackupSource { state: State::default(), origin }))
         .now_or_never()
         .unwrap()
         .unwrap()

@@ -78,7 +78,7 @@ pub async fn save(call: ServerCall) -> HandlerResult {
     call.store.local_authorizer(&call.caller)?;
     let mut headers = reply::indexed(&response);
     let backup = response.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))?;
-    let encoder = AsyncBackupEncoder::new(store.world(), backup, || {}).await?;
+    let encoder = AsyncBackupEncoder::new(store.world(), backup).await?;
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
     headers.insert(CONTENT_LENGTH, encoder.size.into());
     if call.context.config.encrypts_backups {
